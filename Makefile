@@ -12,6 +12,7 @@ export TORII_ENVOY := $(or $(FOUND_ENVOY),$(INSTALLED_ENVOY))
 MDBOOK_VERSION := 0.5.2
 INSTALLED_MDBOOK := $(OUT)/tools/mdbook/bin/mdbook
 MDBOOK := $(or $(shell command -v mdbook 2>/dev/null),$(INSTALLED_MDBOOK))
+LYCHEE_VERSION := 0.23.0
 # The store benchmark compares Torii with etcd, built from this Go module.
 ETCD_MODULE := common/store/benches/etcd
 ETCD_VERSION := $(shell sed -n 's|.*go.etcd.io/etcd/server/v3 v\([^ ]*\).*|\1|p' $(ETCD_MODULE)/go.mod)
@@ -34,7 +35,7 @@ make demo        run three global nodes, two zones and two gateways on this host
                  (CHECK=1: inject failures, verify that the gateways keep serving, and exit)
 make test        run all tests
 make build       build target/debug/torii
-make verify      check formatting, lints and rustdoc; changes nothing
+make verify      check formatting, Markdown links (needs lychee), lints and rustdoc; changes nothing
 make fmt         format the code
 make docs        regenerate docs/reference and build the book into target/book
 make chaos       simulate the store under faults (MINUTES=2; SEED=n replays one run)
@@ -80,6 +81,8 @@ test: envoy
 
 verify:
 	$(CARGO) fmt --all --check
+	@command -v lychee >/dev/null || { echo 'lychee not found. Install the link checker with `cargo install --locked lychee@$(LYCHEE_VERSION)`' >&2; exit 1; }
+	lychee .
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --document-private-items
 
@@ -88,6 +91,7 @@ fmt:
 
 docs: $(MDBOOK)
 	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-cli --test docs reference::
+	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-kube -p torii-workspace-hack --test reference
 	$(MDBOOK) build
 
 chaos:

@@ -26,6 +26,10 @@ jobs:
           go-version-file: zone/kube/tests/programs/go.mod
           cache: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      # .ci/run installs lychee and mdBook with micromamba.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # Compiled dependencies saved by .ci/dependencies.
       - uses: actions/cache@v4
         with:

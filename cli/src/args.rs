@@ -94,6 +94,11 @@ pub(crate) enum Command {
     ExecChild(exec_child::ExecChild),
 }
 
+/// Returns the definition of the command line, from which the CLI reference is generated.
+pub fn command() -> clap::Command {
+    Torii::command()
+}
+
 impl Torii {
     /// Parses the command line and the environment variables that correspond to flags.
     pub(crate) fn parse_args(line: Vec<OsString>) -> Result<Self, clap::Error> {
@@ -125,7 +130,7 @@ const LEGACY_VARIABLES: [(&str, &str); 9] = [
 
 /// Makes a flag read its earlier environment variable if only that one is set.
 fn with_legacy_variables(command: clap::Command) -> clap::Command {
-    let is_set = |name| std::env::var_os(name).is_some();
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     command
         .mut_args(|argument| {
             let legacy = LEGACY_VARIABLES.into_iter().find(|&(current, legacy)| {

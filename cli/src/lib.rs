@@ -13,5 +13,6 @@ pub mod offline;
 mod output;
 mod start;
 
+pub use args::command;
 pub use error::{Exit, Failure};
 pub use start::main;

@@ -67,7 +67,7 @@ def run(clusters):
         lambda: http_get(address(), port=80) == "first",
     )
     east.wait_until(
-        "the zone rejects a global resource", lambda: is_rejected(east, MESH, "at the global control plane")
+        "the zone rejects a global resource", lambda: is_rejected(east, MESH, "cannot be written in zone east")
     )
     check_force_deleted_egress(west)
 
@@ -164,7 +164,7 @@ def check_failover_without_global(global_cluster, zone):
     zone.kubectl("apply -f -", "---\n".join(APPLICATION).replace("first", "second"))
     zone.kubectl("scale meshgatewayinstance edge-gateway --replicas=1")
     zone.wait_until("the new leader adds a new backend pod", lambda: http_get(gateway_address(zone)) == "second")
-    assert "until a global is followed" in exec_in_standby("torii", "status")
+    assert "serving the previous control plane's state" in exec_in_standby("torii", "status")
     assert "last-write" in exec_in_standby("torii", "get", "dataplanes")
     zone.kubectl("delete deployment demo-app -n kuma-demo")
     zone.wait_until(
@@ -220,7 +220,7 @@ def write_dataplane(zone, pod, name):
         .container("zone")
         .exec(["sh", "-c", f"echo '{document}' | torii apply -f - 2>&1"])
     )
-    return output if "not yet at the global" in output else None
+    return output if "not yet replicated to the global control plane" in output else None
 
 
 def install_zone(global_cluster, zone, name, global_address):

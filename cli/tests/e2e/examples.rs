@@ -10,15 +10,15 @@ mod listeners;
 mod mesh;
 mod protocols;
 mod routes;
-mod runner;
+pub(crate) mod runner;
 mod tls;
 mod transparent_proxy;
 mod tunnel;
 mod zones;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use runner::ExampleRunner;
+use runner::{ExampleRunner, find_files, repository_root};
 use torii_local::Playground;
 
 use crate::{with_envoy, without_envoy};
@@ -36,7 +36,7 @@ async fn start_site() -> Option<(Playground, ExampleRunner)> {
     Some((site, runner))
 }
 
-async fn stop_site(site: Playground, runner: ExampleRunner) {
+pub(crate) async fn stop_site(site: Playground, runner: ExampleRunner) {
     runner.stop().await;
     site.stop().await;
 }
@@ -46,30 +46,15 @@ async fn rest_api_docs_examples_match_output() {
     let site = Playground::start(without_envoy().nodes(1).zones(&[])).await;
     let site = site.unwrap();
     let mut runner = ExampleRunner::new(&site, Path::new("envoy"));
-    runner
-        .run_docs_page("reference/rest-api.md", site.layout())
-        .await;
+    runner.run_page("docs/reference/rest-api.md").await;
     stop_site(site, runner).await;
-}
-
-/// Appends the paths of all Rust files under `dir` to `files`.
-fn collect_sources(dir: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            collect_sources(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            files.push(path);
-        }
-    }
 }
 
 #[test]
 fn every_example_is_used_by_a_test() {
-    let cli = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let root = cli.parent().unwrap();
-    let mut files = vec![root.join("common/resource/tests/resource/examples.rs")];
-    collect_sources(&cli.join("tests/e2e"), &mut files);
+    let root = repository_root();
+    let mut files = find_files(&root.join("cli/tests/e2e"), "rs");
+    files.push(root.join("common/resource/tests/resource/examples.rs"));
     let tests: String = files
         .iter()
         .map(|file| std::fs::read_to_string(file).unwrap())

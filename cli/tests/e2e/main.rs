@@ -12,10 +12,12 @@
 )]
 
 mod access;
+mod aliases;
 mod bad_input;
 mod ca_rotation;
 mod clients;
 mod cross_zone_failover;
+mod docs;
 mod dp_run;
 mod endpoint_health;
 mod examples;
@@ -40,7 +42,6 @@ mod name_conflicts;
 mod package;
 mod peers;
 mod policies;
-mod readme;
 mod reconnect;
 mod recorded;
 mod scale;
@@ -50,6 +51,7 @@ mod tags_header;
 mod terminal;
 mod tokens;
 mod transparent_proxy;
+mod upgrade;
 mod vip_cidr;
 mod wait_status;
 mod zone_ownership;

@@ -1,5 +1,5 @@
-//! Generates `docs/reference/metrics.md` from the metric descriptions in the code, and checks that
-//! every recorded metric has one. These tests start no processes.
+//! Checks that every recorded metric has a description, and that the dashboard and alerts use only
+//! described metrics. These tests start no processes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,71 +7,24 @@ use std::path::{Path, PathBuf};
 
 use torii_telemetry::catalog::{self, MetricCatalog};
 
-const PAGE_HEADER: &str = "\
-# Metrics
-
-Every process serves metrics at `/metrics` on port 5680 in the Prometheus text format. Torii's metrics have a `role` label
-(`global` or `zone`) and a `node` or `zone` label with the name of the process. Histogram buckets range from 0.1 ms to 10 s.
-A metric appears once it has a value.
-
-This page is generated from the code by `make docs`. A test fails if it is out of date.
-";
-
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Renders a section with the metrics that are not in `excluded`.
-fn table(title: &str, metrics: &MetricCatalog, excluded: &[&MetricCatalog]) -> String {
-    let mut text =
-        format!("\n## {title}\n\n| Metric | Type | Description |\n| --- | --- | --- |\n");
-    for (name, (kind, help)) in metrics {
-        if !excluded.iter().any(|excluded| excluded.contains_key(name)) {
-            text.push_str(&format!("| `{name}` | {kind} | {help} |\n"));
-        }
-    }
-    text
-}
-
-/// Returns the metrics of all processes, of both control planes, of the global control plane and of
-/// the zone control plane.
-fn catalogs() -> [MetricCatalog; 4] {
-    let common = catalog::common();
-    let global = catalog::collect(torii_global::describe_metrics);
-    let zone = catalog::collect(torii_zone::describe_metrics);
-    let mut both = global.clone();
-    both.retain(|name, _| zone.contains_key(name));
-    [common, both, global, zone]
-}
-
-#[test]
-fn metrics_reference_is_up_to_date() {
-    let [common, both, global, zone] = catalogs();
-    let page = [
-        PAGE_HEADER.to_owned(),
-        table("All processes", &common, &[]),
-        table("Global and zone control planes", &both, &[]),
-        table("Global control plane", &global, &[&both]),
-        table("Zone control plane", &zone, &[&both]),
-    ]
-    .concat();
-    let path = root().join("docs/reference/metrics.md");
-    if std::env::var_os("TORII_WRITE_PAGES").is_some() {
-        fs::write(&path, &page).unwrap();
-    }
-    let written = fs::read_to_string(&path).unwrap_or_default();
-    assert!(
-        written == page,
-        "docs/reference/metrics.md is out of date; run `make docs`"
-    );
+/// Returns the names of all metrics that have a description.
+fn described_metrics() -> BTreeSet<String> {
+    let catalogs = [
+        catalog::common(),
+        catalog::collect(torii_global::describe_metrics),
+        catalog::collect(torii_zone::describe_metrics),
+    ];
+    let names = catalogs.into_iter().flat_map(MetricCatalog::into_keys);
+    names.collect()
 }
 
 #[test]
 fn all_recorded_metrics_have_descriptions() {
-    let described: BTreeSet<String> = catalogs()
-        .into_iter()
-        .flat_map(MetricCatalog::into_keys)
-        .collect();
+    let described = described_metrics();
     let mut sources = Vec::new();
     for dir in ["common", "global", "zone"] {
         read_sources(&root().join(dir), &mut sources);
@@ -109,10 +62,7 @@ fn all_recorded_metrics_have_descriptions() {
 /// Checks the queries in the Helm chart's Grafana dashboard and Prometheus alerts.
 #[test]
 fn dashboard_and_alerts_use_existing_metrics() {
-    let described: BTreeSet<String> = catalogs()
-        .into_iter()
-        .flat_map(MetricCatalog::into_keys)
-        .collect();
+    let described = described_metrics();
     let files = root().join("deploy/helm/torii/files");
     let read = |name| fs::read_to_string(files.join(name)).unwrap();
     let dashboard: serde_json::Value = serde_json::from_str(&read("dashboard.json")).unwrap();

@@ -152,6 +152,30 @@ mod tests {
     }
 
     #[test]
+    fn legacy_labels_are_read_and_validated_like_current_ones() {
+        let role = |pairs: &[(&str, &str)]| TunnelRole::from_labels(&labels(pairs));
+        let zone = Mode::Zone("east".to_owned());
+        for (legacy, current, valid, invalid) in [
+            ("torii.io/tunnels-at", label::TUNNEL_PORT, "9000", "0"),
+            (
+                "torii.io/tunnel-to",
+                label::TUNNEL_TARGET_ZONE,
+                "west",
+                "east",
+            ),
+        ] {
+            let expected = role(&[(current, valid)]);
+            assert!(expected.is_some());
+            assert_eq!(role(&[(legacy, valid)]), expected);
+            assert_eq!(role(&[(legacy, invalid), (current, valid)]), expected);
+            let errors = |descriptor, value| check(descriptor, &labels(&[(legacy, value)]), &zone);
+            assert!(errors(&ZoneIngress::DESCRIPTOR, valid).is_empty());
+            assert_eq!(errors(&ZoneIngress::DESCRIPTOR, invalid).len(), 1);
+            assert_eq!(errors(&ZoneEgress::DESCRIPTOR, valid).len(), 1);
+        }
+    }
+
+    #[test]
     fn invalid_or_ineffective_labels_are_rejected() {
         let zone = Mode::Zone("east".to_owned());
         let invalid_labels = |descriptor, pairs: &[(&str, &str)]| {

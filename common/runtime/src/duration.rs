@@ -132,6 +132,27 @@ mod tests {
     }
 
     #[test]
+    fn duration_or_seconds_accepts_both_forms_as_flag_and_in_yaml() {
+        for (text, milliseconds) in [("0", 0), ("30", 30_000), ("2m", 120_000), ("250ms", 250)] {
+            let expected = DurationOrSeconds(Duration::from_millis(milliseconds));
+            assert_eq!(text.parse::<DurationOrSeconds>(), Ok(expected), "{text}");
+            for yaml in [text.to_owned(), format!("'{text}'")] {
+                let parsed: DurationOrSeconds = serde_saphyr::from_str(&yaml).unwrap();
+                assert_eq!(parsed, expected, "{yaml}");
+            }
+        }
+    }
+
+    #[test]
+    fn duration_or_seconds_rejects_other_values() {
+        for text in ["-1", "1.5", "5x", "true", "[1]"] {
+            assert!(text.parse::<DurationOrSeconds>().is_err(), "{text}");
+            let parsed = serde_saphyr::from_str::<DurationOrSeconds>(text);
+            assert!(parsed.is_err(), "{text}");
+        }
+    }
+
+    #[test]
     fn display_uses_largest_whole_unit() {
         for text in ["30s", "720h", "90m", "250ms"] {
             assert_eq!(text.parse::<DurationArg>().unwrap().to_string(), text);

@@ -18,7 +18,7 @@ conf:
 ---
 type: MeshGatewayRoute
 mesh: default
-name: behind-a-balancer
+name: behind-a-load-balancer
 selectors:
   - match:
       kuma.io/service: edge-gateway
@@ -36,7 +36,7 @@ conf:
 ---
 type: ProxyTemplate
 mesh: default
-name: behind-a-balancer
+name: behind-a-load-balancer
 selectors:
   - match:
       kuma.io/service: edge-gateway

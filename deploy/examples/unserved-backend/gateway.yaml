@@ -38,14 +38,14 @@ conf:
           - destination:
               kuma.io/service: echo
           - destination:
-              kuma.io/service: nobody-has-this
+              kuma.io/service: missing-service
       - matches:
           - path:
               match: PREFIX
               value: /none
         backends:
           - destination:
-              kuma.io/service: nobody-has-this
+              kuma.io/service: missing-service
       - matches:
           # Gateway API conversion uses this service name for a reference that it cannot resolve.
           - path:

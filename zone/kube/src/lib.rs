@@ -30,4 +30,4 @@ mod start;
 mod webhook;
 mod work_queue;
 
-pub use start::main;
+pub use start::{command, main};

@@ -179,7 +179,7 @@ conf: {http: {requestTimeout: 0s}}
 ---
 type: ProxyTemplate
 mesh: default
-name: behind-a-balancer
+name: behind-a-load-balancer
 selectors:
 - match: {kuma.io/service: edge-gateway}
 conf:

@@ -1,112 +1,155 @@
-//! Runs the commands in an example's README and checks their output.
+//! Runs the commands in the `console` blocks of a Markdown file and checks their output.
+//!
+//! A command starts with `$ ` and continues on the next line after a `\`. It must succeed and print
+//! the lines shown below it, if there are any. A command that ends in ` &` runs in the background.
 
-use std::fs;
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use tempfile::TempDir;
 use tokio::net::TcpStream;
-use tokio::process::{Child, Command};
 use torii_local::{Layout, Playground, wait_until};
+use torii_runtime::process::{Child, Launcher};
 
 use crate::{DEADLINE, binary};
 
+/// Number of trailing lines of each background process's log to show when a command fails.
+const LOG_TAIL_LINES: usize = 10;
+
 /// A temporary home directory with `torii` on `PATH` and a copy of `deploy/examples`, plus the
-/// processes started from it.
+/// processes started from it. Dropping it kills the processes.
 #[derive(Debug)]
-pub(super) struct ExampleRunner {
+pub(crate) struct ExampleRunner {
+    /// Declared before `home`, so that they exit before their files are removed.
+    processes: Vec<BackgroundProcess>,
     home: TempDir,
     environment: Vec<(&'static str, PathBuf)>,
-    /// Background processes and their commands.
-    processes: Vec<(String, Child)>,
+    /// Pairs of a string in the documentation and its replacement.
+    substitutions: Vec<(String, String)>,
     /// Number of processes started so far, used to name log files.
     log_count: usize,
 }
 
+#[derive(Debug)]
+struct BackgroundProcess {
+    command: String,
+    log: PathBuf,
+    child: Child,
+}
+
 impl ExampleRunner {
-    /// Creates the home directory, replacing the demo's addresses in the examples with those of
-    /// `site`.
-    pub(super) fn new(site: &Playground, envoy: &Path) -> Self {
+    /// Creates a runner that uses `site` in place of the demo deployment.
+    pub(crate) fn new(site: &Playground, envoy: &Path) -> Self {
+        let layout = site.layout();
+        let mut runner = Self::with_substitutions(envoy, demo_substitutions(layout));
+        runner.environment.extend([
+            ("TORII_CONFIG", layout.global_context()),
+            ("EAST_CA", layout.zone_ca("east")),
+            ("WEST_CA", layout.zone_ca("west")),
+            ("GLOBAL_CA", layout.global_ca()),
+        ]);
+        runner
+    }
+
+    /// Creates a runner for a user who has no deployment yet. Addresses are used as written.
+    pub(crate) fn without_deployment(envoy: &Path) -> Self {
+        Self::with_substitutions(envoy, Vec::new())
+    }
+
+    fn with_substitutions(envoy: &Path, substitutions: Vec<(String, String)>) -> Self {
         let home = tempfile::tempdir().unwrap();
         for dir in ["bin", "tmp"] {
             fs::create_dir(home.path().join(dir)).unwrap();
         }
         std::os::unix::fs::symlink(binary(), home.path().join("bin/torii")).unwrap();
-        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples");
-        copy_examples(
-            &examples,
-            &home.path().join("deploy/examples"),
-            site.layout(),
-        );
         let environment = vec![
             ("HOME", home.path().to_owned()),
             // Keep temporary files of killed proxies inside the home directory, so that they are
             // cleaned up.
             ("TMPDIR", home.path().join("tmp")),
-            ("TORII_CONFIG", site.layout().global_context()),
             ("TORII_ENVOY", envoy.to_owned()),
-            ("EAST_CA", site.layout().zone_ca("east")),
-            ("WEST_CA", site.layout().zone_ca("west")),
-            ("GLOBAL_CA", site.layout().global_ca()),
         ];
-        Self {
+        let runner = Self {
+            processes: Vec::new(),
             home,
             environment,
-            processes: Vec::new(),
+            substitutions,
             log_count: 0,
-        }
+        };
+        let examples = "deploy/examples";
+        runner.copy_dir(&repository_root().join(examples), &runner.file(examples));
+        runner
     }
 
-    /// Runs each command in the example's README. Every command must succeed and print the output
-    /// shown below it.
-    pub(super) async fn run_example(&mut self, example: &str) {
+    /// Runs the README of a directory in `deploy/examples`.
+    pub(crate) async fn run_example(&mut self, example: &str) {
         let readme = self.file(&format!("deploy/examples/{example}/README.md"));
-        self.run_steps(example, &fs::read_to_string(&readme).unwrap())
+        self.run_markdown(example, &fs::read_to_string(&readme).unwrap())
             .await;
     }
 
-    /// Like [`Self::run_example`], but for a page in `docs`.
-    pub(super) async fn run_docs_page(&mut self, page: &str, layout: &Layout) {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-        let text = fs::read_to_string(docs.join(page)).unwrap();
-        self.run_steps(page, &substitute_addresses(&text, layout))
-            .await;
+    /// Runs a Markdown file, given its path in the repository.
+    pub(crate) async fn run_page(&mut self, page: &str) {
+        let text = self.read_substituted(&repository_root().join(page));
+        self.run_markdown(page, &text).await;
     }
 
-    async fn run_steps(&mut self, example: &str, text: &str) {
-        for step in parse_steps(text) {
-            if let Some(server) = step.command.strip_suffix(" &") {
+    async fn run_markdown(&mut self, name: &str, text: &str) {
+        let steps = parse_steps(text);
+        assert!(!steps.is_empty(), "{name} contains no commands");
+        for Step { command, expected } in steps {
+            // The test harness shows this only if the test fails.
+            println!("{name}: {command}");
+            if let Some(server) = command.strip_suffix(" &") {
                 self.start(server).await;
                 continue;
             }
-            let output = self.run(&step.command).await;
+            let output = self.run(&command).await;
             let output: Vec<_> = output.lines().map(str::trim).collect();
             assert!(
-                step.expected.is_empty() || step.expected == output,
-                "{example}: {}\nactual: {output:#?}\nexpected: {:#?}",
-                step.command,
-                step.expected
+                expected.is_empty() || expected == output,
+                "{name}: {command}\nactual: {output:#?}\nexpected: {expected:#?}{}",
+                self.log_tails()
             );
         }
+        self.assert_no_process_failed();
     }
 
-    /// Runs a shell command and returns its standard output. Panics if it fails.
-    pub(super) async fn run(&self, command: &str) -> String {
-        let output = tokio::time::timeout(DEADLINE, self.shell(command).output());
-        let output = output.await.expect(command).unwrap();
-        let (out, err) = (
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr),
-        );
-        assert!(output.status.success(), "{command}: {out}{err}");
-        out.into_owned()
+    /// Runs a shell command and returns its standard output. Panics if it fails or times out.
+    pub(crate) async fn run(&self, command: &str) -> String {
+        let [stdout, stderr] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+        let mut child = self
+            .spawn(command, stdout.reopen().unwrap(), stderr.reopen().unwrap())
+            .await;
+        let status = tokio::time::timeout(DEADLINE, child.wait()).await;
+        let (stdout, stderr) = (read_lossy(stdout.path()), read_lossy(stderr.path()));
+        let failure = match status.map(Result::unwrap) {
+            Ok(status) if status.success() => return stdout,
+            Ok(status) => status.to_string(),
+            Err(_) => "timed out".to_owned(),
+        };
+        panic!("{command}: {failure}\n{stdout}{stderr}{}", self.log_tails());
+    }
+
+    /// Panics if a background process has exited with an error.
+    pub(crate) fn assert_no_process_failed(&mut self) {
+        for process in &mut self.processes {
+            let status = process.child.exit_status();
+            if let Some(status) = status.filter(|status| !status.success()) {
+                let log = read_lossy(&process.log);
+                panic!("{}: {status}\n{log}", process.command);
+            }
+        }
     }
 
     /// Installs a `sudo` replacement, because the test environment runs as root and has no `sudo`.
     /// The target user keeps `CAP_DAC_OVERRIDE`, because the `torii` and Envoy binaries may be in
     /// directories that only root can read.
-    pub(super) fn install_fake_sudo(&self) {
+    pub(crate) fn install_fake_sudo(&self) {
         let sudo = self.file("bin/sudo");
         let script = "#!/bin/sh\n[ \"$1\" = -u ] || exec \"$@\"\nuser=$2\nshift 2\nexec setpriv --reuid \"$user\" --regid \"$user\" \
                       --clear-groups --inh-caps=+dac_override --ambient-caps=+dac_override \"$@\"\n";
@@ -115,84 +158,136 @@ impl ExampleRunner {
     }
 
     /// Resolves `path` relative to the home directory.
-    pub(super) fn file(&self, path: &str) -> PathBuf {
+    pub(crate) fn file(&self, path: &str) -> PathBuf {
         self.home.path().join(path)
     }
 
     /// Kills the background process whose command contains `pattern`, along with its children.
-    pub(super) async fn kill(&mut self, pattern: &str) {
+    pub(crate) async fn kill(&mut self, pattern: &str) {
         let found = self
             .processes
             .iter()
-            .position(|(command, _)| command.contains(pattern));
-        let (_, mut child) = self.processes.remove(found.expect(pattern));
-        child.kill().await.unwrap();
+            .position(|process| process.command.contains(pattern));
+        let mut child = self.processes.remove(found.expect(pattern)).child;
+        child.kill();
+        child.wait().await.unwrap();
     }
 
     /// Stops the background processes in reverse order.
-    pub(super) async fn stop(mut self) {
-        for (_, mut child) in self.processes.drain(..).rev() {
-            let id = child.id().unwrap();
-            Command::new("kill")
-                .arg(id.to_string())
-                .status()
-                .await
-                .unwrap();
-            child.wait().await.unwrap();
+    pub(crate) async fn stop(mut self) {
+        while let Some(mut process) = self.processes.pop() {
+            process.child.stop(DEADLINE).await.unwrap();
         }
     }
 
-    /// Starts a background process and waits until the first socket address in its command accepts
-    /// connections.
-    pub(super) async fn start(&mut self, command: &str) {
-        let log = fs::File::create(self.file(&format!("{}.log", self.log_count))).unwrap();
+    /// Starts a background process. If its command contains socket addresses, waits until the first
+    /// one accepts connections.
+    pub(crate) async fn start(&mut self, command: &str) {
+        let log = self.file(&format!("{}.log", self.log_count));
         self.log_count += 1;
-        let mut shell = self.shell(&format!("exec {command}"));
-        let stdout = log.try_clone().unwrap();
-        let child = shell.stdout(stdout).stderr(log).spawn().unwrap();
-        self.processes.push((command.to_owned(), child));
-        let words = command.split([' ', '/']);
-        let address = words
-            .filter_map(|word| word.parse::<std::net::SocketAddr>().ok())
-            .next()
-            .unwrap();
+        let output = File::create(&log).unwrap();
+        let script = format!("exec {command}");
+        let child = self
+            .spawn(&script, output.try_clone().unwrap(), output)
+            .await;
+        self.processes.push(BackgroundProcess {
+            command: command.to_owned(),
+            log,
+            child,
+        });
+        let mut words = command.split([' ', '/', ',']);
+        let Some(address) = words.find_map(|word| word.parse::<SocketAddr>().ok()) else {
+            return;
+        };
         wait_until(command, DEADLINE, || async {
             let connected = TcpStream::connect(address).await;
             connected.map(drop).map_err(|error| error.to_string())
         })
         .await
-        .unwrap();
+        .unwrap_or_else(|error| panic!("{error}{}", self.log_tails()));
     }
 
-    fn shell(&self, command: &str) -> Command {
+    async fn spawn(&self, script: &str, stdout: File, stderr: File) -> Child {
         let path = std::env::var("PATH").unwrap_or_default();
-        let mut shell = Command::new("sh");
+        let mut shell = Launcher::through(&binary()).command(Path::new("sh"));
         shell
-            .args(["-c", command])
+            .args(["-c", script])
             .current_dir(self.home.path())
-            .env("PATH", format!("{}:{path}", self.file("bin").display()))
-            .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .env_remove("XDG_CONFIG_HOME")
             .env_remove("XDG_DATA_HOME")
+            .env_remove("TORII_CONFIG")
+            .env("PATH", format!("{}:{path}", self.file("bin").display()))
+            .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
-            .kill_on_drop(true);
-        shell
+            .stdout(stdout)
+            .stderr(stderr);
+        Child::spawn(shell).await.unwrap()
+    }
+
+    /// Returns the end of each background process's log, for a failure message.
+    fn log_tails(&self) -> String {
+        let mut text = String::new();
+        for process in &self.processes {
+            let log = read_lossy(&process.log);
+            let lines: Vec<_> = log.lines().collect();
+            let tail = lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n");
+            write!(text, "\n\nlog of `{}`:\n{tail}", process.command).unwrap();
+        }
+        text
+    }
+
+    fn copy_dir(&self, from: &Path, to: &Path) {
+        fs::create_dir_all(to).unwrap();
+        for entry in fs::read_dir(from).unwrap() {
+            let path = entry.unwrap().path();
+            let copy = to.join(path.file_name().unwrap());
+            if path.is_dir() {
+                self.copy_dir(&path, &copy);
+            } else {
+                fs::write(copy, self.read_substituted(&path)).unwrap();
+            }
+        }
+    }
+
+    fn read_substituted(&self, path: &Path) -> String {
+        let text = fs::read_to_string(path).unwrap();
+        self.substitutions
+            .iter()
+            .fold(text, |text, (from, to)| text.replace(from, to))
     }
 }
 
-/// A README command and its expected output.
-#[derive(Debug, Default)]
+/// Maps the demo's addresses, and the one port and one file that deployments would otherwise share,
+/// to those of `layout`.
+fn demo_substitutions(layout: &Layout) -> Vec<(String, String)> {
+    let nodes = (0..4).map(|index| (11 + index, layout.node_address(index)));
+    let zones = (0..3).map(|index| (21 + index, layout.zone_address(index)));
+    let addresses = nodes
+        .chain(zones)
+        .map(|(host, address)| (format!("127.0.0.{host}"), address.to_string()));
+    let port = 15_000 + u16::from(layout.net);
+    let access_log = layout.file("access.log").display().to_string();
+    addresses
+        .chain([
+            ("15105".to_owned(), port.to_string()),
+            ("/tmp/torii-access.log".to_owned(), access_log),
+        ])
+        .collect()
+}
+
+/// A command and its expected output.
+#[derive(Debug)]
 struct Step {
     command: String,
     expected: Vec<String>,
 }
 
 /// Parses the `console` code blocks: commands prefixed with `$`, each followed by its output.
-fn parse_steps(readme: &str) -> Vec<Step> {
+fn parse_steps(markdown: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
-    for block in readme.split("```console\n").skip(1) {
-        let block = block.split("```").next().unwrap();
-        for line in block.lines() {
+    for block in markdown.split("```console\n").skip(1) {
+        let block = block.split("```").next().unwrap().replace("\\\n", "");
+        for line in block.trim_end().lines().map(str::trim) {
             if let Some(command) = line.strip_prefix("$ ") {
                 steps.push(Step {
                     command: command.to_owned(),
@@ -200,45 +295,50 @@ fn parse_steps(readme: &str) -> Vec<Step> {
                 });
             } else {
                 let step = steps.last_mut().unwrap();
-                step.expected.push(line.trim().to_owned());
+                step.expected.push(line.to_owned());
             }
         }
     }
-    assert!(!steps.is_empty(), "the README contains no commands");
     steps
 }
 
-fn copy_examples(from: &Path, to: &Path, layout: &Layout) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let path = entry.unwrap().path();
-        let copied = to.join(path.file_name().unwrap());
-        if path.is_dir() {
-            copy_examples(&path, &copied, layout);
-        } else {
-            let text = fs::read_to_string(&path).unwrap();
-            fs::write(copied, substitute_addresses(&text, layout)).unwrap();
-        }
-    }
+pub(crate) fn repository_root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// Replaces the addresses of the demo's first node and zones with those in `layout`. Also replaces
-/// the one port that is not bound to such an address.
-fn substitute_addresses(text: &str, layout: &Layout) -> String {
-    let port = 15_000 + u16::from(layout.net);
-    text.replace("127.0.0.11", &layout.node_address(0).to_string())
-        .replace("127.0.0.21", &layout.zone_address(0).to_string())
-        .replace("127.0.0.22", &layout.zone_address(1).to_string())
-        .replace("127.0.0.23", &layout.zone_address(2).to_string())
-        .replace("15105", &port.to_string())
+/// Returns the paths of all files under `dir` that have the given extension.
+pub(crate) fn find_files(dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files.extend(find_files(&path, extension));
+        } else if path.extension().is_some_and(|found| found == extension) {
+            files.push(path);
+        }
+    }
+    files
+}
+
+fn read_lossy(path: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned()
 }
 
 #[test]
 fn parse_steps_reads_commands_and_output() {
-    let steps = parse_steps("x\n```console\n$ a b\nc\n d\n$ e\n```\n```\n$ not this\n```\n");
+    let steps =
+        parse_steps("x\n```console\n$ a b\nc\n d\n$ e \\\nf &\n```\n```\n$ not this\n```\n");
     let parsed: Vec<_> = steps
         .iter()
         .map(|step| (step.command.as_str(), step.expected.len()))
         .collect();
-    assert_eq!(parsed, [("a b", 2), ("e", 0)]);
+    assert_eq!(parsed, [("a b", 2), ("e f &", 0)]);
+}
+
+#[tokio::test]
+#[should_panic(expected = "expected: [")]
+async fn unexpected_output_fails_the_page() {
+    let mut runner = ExampleRunner::without_deployment(Path::new("envoy"));
+    let page = "```console\n$ echo east\nwest\n```\n";
+    runner.run_markdown("page", page).await;
 }

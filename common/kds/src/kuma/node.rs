@@ -195,8 +195,8 @@ fn value(kind: ValueKind) -> Value {
     Value { kind: Some(kind) }
 }
 
-fn string_value(string_value: &str) -> Value {
-    value(ValueKind::StringValue(string_value.to_owned()))
+fn string_value(text: &str) -> Value {
+    value(ValueKind::StringValue(text.to_owned()))
 }
 
 fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> Struct {

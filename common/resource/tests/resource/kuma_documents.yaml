@@ -1,20 +1,20 @@
 # Typical Kuma documents in Universal and Kubernetes format. Every version must accept them unchanged.
 type: Dataplane
 mesh: default
-name: door-1
+name: edge-1
 networking:
   address: 127.0.0.1
   gateway:
     type: BUILTIN
     tags:
-      kuma.io/service: door
+      kuma.io/service: edge
 ---
 type: MeshGateway
 mesh: default
-name: door
+name: edge
 selectors:
   - match:
-      kuma.io/service: door
+      kuma.io/service: edge
 conf:
   listeners:
     - port: 8080
@@ -25,10 +25,10 @@ conf:
 ---
 type: MeshGatewayRoute
 mesh: default
-name: door-shop
+name: edge-shop
 selectors:
   - match:
-      kuma.io/service: door
+      kuma.io/service: edge
       port: http-8080
 conf:
   http:
@@ -43,10 +43,10 @@ conf:
 ---
 type: MeshGateway
 mesh: default
-name: door-tcp
+name: edge-tcp
 selectors:
   - match:
-      kuma.io/service: door
+      kuma.io/service: edge
 conf:
   listeners:
     - port: 6379
@@ -56,10 +56,10 @@ conf:
 ---
 type: MeshGatewayRoute
 mesh: default
-name: door-cache
+name: edge-cache
 selectors:
   - match:
-      kuma.io/service: door
+      kuma.io/service: edge
       port: tcp/6379
 conf:
   tcp:
@@ -86,11 +86,11 @@ apiVersion: kuma.io/v1alpha1
 kind: MeshGateway
 mesh: default
 metadata:
-  name: door
+  name: edge
 spec:
   selectors:
     - match:
-        kuma.io/service: door
+        kuma.io/service: edge
   conf:
     listeners:
       - port: 8080
@@ -103,11 +103,11 @@ apiVersion: kuma.io/v1alpha1
 kind: MeshGateway
 mesh: default
 metadata:
-  name: inner-door
+  name: internal-gateway
 spec:
   selectors:
     - match:
-        kuma.io/service: inner-door
+        kuma.io/service: internal-gateway
   conf:
     listeners:
       - port: 8080

@@ -22,7 +22,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A CircuitBreaker of Torii's and Kuma's control planes.
+        description: CircuitBreaker resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -71,13 +71,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -122,7 +122,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A Dataplane of Torii's and Kuma's control planes.
+        description: Dataplane resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -171,13 +171,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -222,7 +222,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A ExternalService of Torii's and Kuma's control planes.
+        description: ExternalService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -271,13 +271,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -322,7 +322,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A FaultInjection of Torii's and Kuma's control planes.
+        description: FaultInjection resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -371,13 +371,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -422,7 +422,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A HealthCheck of Torii's and Kuma's control planes.
+        description: HealthCheck resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -471,13 +471,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -522,7 +522,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A HostnameGenerator of Torii's and Kuma's control planes.
+        description: HostnameGenerator resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -571,10 +571,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -608,7 +608,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshAccessLog of Torii's and Kuma's control planes.
+        description: MeshAccessLog resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -657,10 +657,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -697,7 +697,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshCircuitBreaker of Torii's and Kuma's control planes.
+        description: MeshCircuitBreaker resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -746,10 +746,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -784,7 +784,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A Mesh of Torii's and Kuma's control planes.
+        description: Mesh resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -833,10 +833,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -876,7 +876,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshExternalService of Torii's and Kuma's control planes.
+        description: MeshExternalService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -925,10 +925,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -965,7 +965,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshFaultInjection of Torii's and Kuma's control planes.
+        description: MeshFaultInjection resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1014,10 +1014,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1054,7 +1054,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: Pods that serve a MeshGateway, behind a Service.
+        description: MeshGatewayInstance manages a Deployment and a Service that serve a MeshGateway.
         properties:
           spec:
             type: object
@@ -1064,13 +1064,15 @@ spec:
                 additionalProperties:
                   type: string
                 description: >-
-                  Tags of the gateway's proxies, by which a MeshGateway selects them. Without
-                  `kuma.io/service` it is `NAME_NAMESPACE_svc`.
+                  Tags of the gateway proxies, which a MeshGateway uses to select them.
+                  `kuma.io/service` defaults to `NAME_NAMESPACE_svc`.
               replicas:
                 type: integer
                 format: int32
                 minimum: 1
-                description: How many pods; 1 when absent and nobody else scales them.
+                description: >-
+                  Number of gateway pods. If unset, one pod runs unless an autoscaler changes the
+                  count.
               serviceType:
                 type: string
                 enum:
@@ -1078,10 +1080,10 @@ spec:
                 - ClusterIP
                 - NodePort
                 default: LoadBalancer
-                description: Type of the Service in front of the pods.
+                description: Type of the Service that exposes the gateway pods.
               resources:
                 type: object
-                description: What a pod's container needs and may have, in the place of the defaults.
+                description: Resource requests and limits of the gateway container. Replaces the defaults.
                 properties:
                   claims:
                     type: array
@@ -1117,7 +1119,7 @@ spec:
                       x-kubernetes-int-or-string: true
               serviceTemplate:
                 type: object
-                description: What the Service has beside.
+                description: Additional settings for the Service.
                 properties:
                   metadata:
                     type: object
@@ -1143,7 +1145,7 @@ spec:
                         - RequireDualStack
               podTemplate:
                 type: object
-                description: What the pods have beside.
+                description: Additional settings for the gateway pods.
                 properties:
                   metadata:
                     type: object
@@ -1218,23 +1220,23 @@ spec:
               loadBalancer:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
-                description: As the Service has it.
+                description: Load balancer status, copied from the Service.
               gateway:
                 type: string
-                description: The MeshGateway that it serves.
+                description: Name of the MeshGateway that this instance serves.
               address:
                 type: string
-                description: Where clients reach it.
+                description: Address at which clients reach the gateway.
               serving:
                 type: string
-                description: Pods that are ready, of those that should be, e.g. `2/3`.
+                description: Number of ready pods out of the desired number, e.g. `2/3`.
               replicas:
                 type: integer
                 format: int32
-                description: How many pods there are.
+                description: Current number of pods.
               selector:
                 type: string
-                description: Which pods, for autoscalers.
+                description: Label selector of the pods, used by autoscalers.
     subresources:
       status: {}
       scale:
@@ -1285,7 +1287,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshGatewayRoute of Torii's and Kuma's control planes.
+        description: MeshGatewayRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1334,13 +1336,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1386,7 +1388,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshGateway of Torii's and Kuma's control planes.
+        description: MeshGateway resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1435,13 +1437,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1486,7 +1488,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshHealthCheck of Torii's and Kuma's control planes.
+        description: MeshHealthCheck resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1535,10 +1537,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1575,7 +1577,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshHTTPRoute of Torii's and Kuma's control planes.
+        description: MeshHTTPRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1624,10 +1626,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1664,7 +1666,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshIdentity of Torii's and Kuma's control planes.
+        description: MeshIdentity resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1713,10 +1715,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1753,7 +1755,9 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshLoadBalancingStrategy of Torii's and Kuma's control planes.
+        description: >-
+          MeshLoadBalancingStrategy resource of the Torii control plane, compatible with
+          Kuma.
         properties:
           spec:
             type: object
@@ -1802,10 +1806,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1842,7 +1846,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshMetric of Torii's and Kuma's control planes.
+        description: MeshMetric resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1891,10 +1895,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -1931,7 +1935,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshMultiZoneService of Torii's and Kuma's control planes.
+        description: MeshMultiZoneService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -1980,10 +1984,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2020,7 +2024,9 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshOpenTelemetryBackend of Torii's and Kuma's control planes.
+        description: >-
+          MeshOpenTelemetryBackend resource of the Torii control plane, compatible with
+          Kuma.
         properties:
           spec:
             type: object
@@ -2069,10 +2075,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2109,7 +2115,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshPassthrough of Torii's and Kuma's control planes.
+        description: MeshPassthrough resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2158,10 +2164,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2198,7 +2204,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshProxyPatch of Torii's and Kuma's control planes.
+        description: MeshProxyPatch resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2247,10 +2253,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2287,7 +2293,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshRateLimit of Torii's and Kuma's control planes.
+        description: MeshRateLimit resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2336,10 +2342,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2376,7 +2382,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshRetry of Torii's and Kuma's control planes.
+        description: MeshRetry resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2425,10 +2431,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2465,7 +2471,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshService of Torii's and Kuma's control planes.
+        description: MeshService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2514,10 +2520,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2554,7 +2560,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshTCPRoute of Torii's and Kuma's control planes.
+        description: MeshTCPRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2603,10 +2609,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2643,7 +2649,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshTimeout of Torii's and Kuma's control planes.
+        description: MeshTimeout resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2692,10 +2698,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2732,7 +2738,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshTLS of Torii's and Kuma's control planes.
+        description: MeshTLS resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2781,10 +2787,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2821,7 +2827,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshTrace of Torii's and Kuma's control planes.
+        description: MeshTrace resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2870,10 +2876,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2910,7 +2916,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshTrafficPermission of Torii's and Kuma's control planes.
+        description: MeshTrafficPermission resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -2959,10 +2965,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -2999,7 +3005,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshTrust of Torii's and Kuma's control planes.
+        description: MeshTrust resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3048,10 +3054,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3088,7 +3094,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A MeshZoneAddress of Torii's and Kuma's control planes.
+        description: MeshZoneAddress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3137,10 +3143,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3177,7 +3183,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A ProxyTemplate of Torii's and Kuma's control planes.
+        description: ProxyTemplate resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3226,13 +3232,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3277,7 +3283,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A RateLimit of Torii's and Kuma's control planes.
+        description: RateLimit resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3326,13 +3332,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3375,7 +3381,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A Retry of Torii's and Kuma's control planes.
+        description: Retry resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3424,13 +3430,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3473,7 +3479,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A Timeout of Torii's and Kuma's control planes.
+        description: Timeout resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3522,13 +3528,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3573,7 +3579,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A TrafficLog of Torii's and Kuma's control planes.
+        description: TrafficLog resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3622,13 +3628,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3673,7 +3679,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A TrafficPermission of Torii's and Kuma's control planes.
+        description: TrafficPermission resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3722,13 +3728,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3773,7 +3779,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A TrafficRoute of Torii's and Kuma's control planes.
+        description: TrafficRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3822,13 +3828,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3873,7 +3879,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A TrafficTrace of Torii's and Kuma's control planes.
+        description: TrafficTrace resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -3922,13 +3928,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -3973,7 +3979,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A VirtualOutbound of Torii's and Kuma's control planes.
+        description: VirtualOutbound resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -4022,13 +4028,13 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
           mesh:
             type: string
-            description: The mesh that it is in; `default` when absent.
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -4073,7 +4079,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A Workload of Torii's and Kuma's control planes.
+        description: Workload resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -4122,10 +4128,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -4162,7 +4168,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A ZoneEgress of Torii's and Kuma's control planes.
+        description: ZoneEgress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -4211,10 +4217,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -4254,7 +4260,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A ZoneIngress of Torii's and Kuma's control planes.
+        description: ZoneIngress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -4303,10 +4309,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -4344,7 +4350,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A Zone of Torii's and Kuma's control planes.
+        description: Zone resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
@@ -4393,10 +4399,10 @@ spec:
               revision:
                 type: integer
                 format: int64
-                description: Revision at which the control plane has this object.
+                description: Control plane revision at which this object was stored.
               served:
                 type: string
-                description: Proxies that serve it, of those that should, e.g. `2/3`.
+                description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
     subresources:
       status: {}
     additionalPrinterColumns:

@@ -21,6 +21,8 @@ use crate::control_plane::ControlPlaneClient;
 const SECRET_NAME: &str = "torii-zone";
 /// Annotation with the name of the last leader, the only pod whose store is up to date.
 const LAST_LEADER_ANNOTATION: &str = "torii.io/last-leader";
+/// Earlier name of [`LAST_LEADER_ANNOTATION`]. Without it, an upgraded leader would delete its store.
+const LEGACY_LAST_LEADER_ANNOTATION: &str = "torii.io/leader";
 /// The identity files: the zone's CA, its tunnel key, the admin token and the zone's own Secrets.
 const IDENTITY_FILES: [&str; 5] = [
     "ca.crt",
@@ -201,7 +203,9 @@ impl ZoneIdentitySecret {
             // zone.
             return Err(invalid("ca.crt, ca.key and own.backup"));
         }
-        let leader = secret["metadata"]["annotations"][LAST_LEADER_ANNOTATION].as_str();
+        let leader = [LAST_LEADER_ANNOTATION, LEGACY_LAST_LEADER_ANNOTATION]
+            .into_iter()
+            .find_map(|name| secret["metadata"]["annotations"][name].as_str());
         Ok(Self {
             leader: leader.unwrap_or_default().to_owned(),
             files,
@@ -269,6 +273,18 @@ mod tests {
         fs::remove_dir_all(&first).unwrap();
         stored.restore(&first, "pod-0").unwrap();
         assert!(ZoneIdentityFiles::load(&first).unwrap() == stored.files);
+    }
+
+    #[test]
+    fn legacy_leader_annotation_is_read_unless_current_one_is_set() {
+        let leader = |annotations: Value| {
+            let data = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
+            let secret = json!({ "metadata": { "annotations": annotations }, "data": data });
+            ZoneIdentitySecret::parse(&secret).ok().unwrap().leader
+        };
+        assert_eq!(leader(json!({ "torii.io/leader": "pod-0" })), "pod-0");
+        let both = json!({ "torii.io/leader": "pod-0", "torii.io/last-leader": "pod-1" });
+        assert_eq!(leader(both), "pod-1");
     }
 
     #[test]

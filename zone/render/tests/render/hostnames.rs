@@ -189,7 +189,7 @@ fn previous_ipv6_vip_is_routed_but_not_advertised() {
 
 #[test]
 fn dns_table_is_empty_without_hostnames() {
-    let none = WEB.replace("15001}", "15001, reachableServices: [nobody]}");
+    let none = WEB.replace("15001}", "15001, reachableServices: [unused]}");
     let rendered = render_without_errors(&socket_features(), &[&none, RESOURCES]);
     assert_eq!(dns_table(&rendered), json!({"records": [], "ttl": 30}));
 }

@@ -35,8 +35,8 @@ networking: {address: 10.0.0.3, inbound: [{port: 80, health: {ready: false}, tag
 ---
 type: Dataplane
 mesh: plain
-name: nobody
-networking: {address: 10.0.0.4, inbound: [{port: 80, tags: {kuma.io/service: nobody}}]}
+name: unused
+networking: {address: 10.0.0.4, inbound: [{port: 80, tags: {kuma.io/service: unused}}]}
 ---
 type: MeshGatewayRoute
 name: r
@@ -46,7 +46,7 @@ conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: /}}], backends: [
 type: MeshGateway
 name: shop
 selectors: [{match: {kuma.io/service: shop}}]
-conf: {listeners: [{port: 9080, protocol: HTTP, crossMesh: true, hostname: shop.mesh, tags: {door: back}}]}
+conf: {listeners: [{port: 9080, protocol: HTTP, crossMesh: true, hostname: shop.mesh, tags: {access: internal}}]}
 ---
 type: Dataplane
 name: shop-1
@@ -109,7 +109,7 @@ fn each_sni_routes_to_matching_instances() {
         ("away{mesh=default}", &[]),
         ("backend{mesh=default,version=v1}", &backends[..1]),
         ("backend{mesh=default}", &backends),
-        ("shop{door=back,mesh=default}", &["10.0.0.5:9080"]),
+        ("shop{access=internal,mesh=default}", &["10.0.0.5:9080"]),
         ("shop{mesh=default}", &["10.0.0.5:9080"]),
     ];
     assert_eq!(
@@ -130,8 +130,8 @@ fn each_sni_routes_to_matching_instances() {
         [
             "default 1 kuma.io/service=backend,version=v1",
             "default 1 kuma.io/service=backend,version=v2",
-            "default 1 door=back,kuma.io/mesh=default,kuma.io/service=shop",
-            "plain 1 kuma.io/service=nobody",
+            "default 1 access=internal,kuma.io/mesh=default,kuma.io/service=shop",
+            "plain 1 kuma.io/service=unused",
         ]
     );
 }

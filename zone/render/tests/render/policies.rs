@@ -25,8 +25,8 @@ logging: {backends: [{name: file, type: file, conf: {path: /tmp/log}}]}
 tracing: {backends: [{name: zipkin, type: zipkin, conf: {url: 'http://192.0.2.9:9411/api/v2/spans'}}]}
 ---
 type: TrafficPermission
-name: nobody
-sources: [{match: {kuma.io/service: nobody}}]
+name: unused
+sources: [{match: {kuma.io/service: unused}}]
 destinations: [{match: {kuma.io/service: '*'}}]
 ---
 type: Dataplane

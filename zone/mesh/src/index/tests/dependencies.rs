@@ -541,7 +541,7 @@ networking: {address: httpbin.org:443}
     for (service, address) in [
         ("green", "10.0.0.1:80"),
         ("blue", "10.0.0.4:80"),
-        ("nobody", "10.0.0.1:80"),
+        ("absent", "10.0.0.1:80"),
         ("httpbin", "1.2.3.4:80"),
     ] {
         assert_eq!(owner(service, address), None, "{service} at {address}");

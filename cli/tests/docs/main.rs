@@ -1,0 +1,5 @@
+//! Checks the documentation in `docs/` against the code.
+
+#![expect(clippy::unwrap_used, reason = "tests and their helpers may panic")]
+
+mod reference;

@@ -1,0 +1,105 @@
+//! Runs each how-to guide against a new deployment.
+//!
+//! The guides are written for `make demo`. To save time, a test starts only the nodes and zones
+//! that its guide uses.
+
+use torii_local::{Playground, PlaygroundOptions};
+
+use crate::examples::runner::ExampleRunner;
+use crate::examples::stop_site;
+use crate::transparent_proxy::{rerun_in_namespace, supports_namespaces};
+use crate::with_envoy;
+
+const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
+
+/// Defines a test for each `name: page, deployment;` entry.
+macro_rules! guides {
+    ($($name:ident: $page:literal, $deployment:ident;)*) => {
+        /// The guides that have a test.
+        pub(super) const PAGES: &[&str] =
+            &[TRANSPARENT_PROXY_PAGE, $(concat!("docs/guides/", $page)),*];
+
+        $(
+            #[tokio::test(flavor = "multi_thread")]
+            async fn $name() {
+                if let Some(options) = with_envoy() {
+                    run_guide(concat!("docs/guides/", $page), $deployment(options)).await;
+                }
+            }
+        )*
+    };
+}
+
+guides! {
+    setup: "setup.md", full_demo;
+    access_logs: "observability/access-logs.md", one_zone;
+    audit_log: "observability/audit-log.md", one_zone;
+    metrics_and_alerts: "observability/metrics-and-alerts.md", one_zone;
+    tracing: "observability/tracing.md", one_zone;
+    backup_and_restore: "operations/backup-and-restore.md", full_demo;
+    cli: "operations/cli.md", one_zone;
+    global_nodes: "operations/global-nodes.md", full_demo;
+    proxies: "operations/proxies.md", one_zone;
+    quorum_loss: "operations/quorum-loss.md", full_demo;
+    undo: "operations/undo.md", one_zone;
+    https: "security/https.md", one_zone;
+    mtls: "security/mtls.md", one_zone;
+    rotate_ca: "security/rotate-ca.md", full_demo;
+    rotate_signing_keys: "security/rotate-signing-keys.md", one_zone;
+    scope_mesh_to_zones: "security/scope-mesh-to-zones.md", two_zones;
+    tokens: "security/tokens.md", one_zone;
+    cross_mesh: "traffic/cross-mesh.md", one_zone;
+    delegated_gateway: "traffic/delegated-gateway.md", one_zone;
+    external_services: "traffic/external-services.md", one_zone;
+    fault_injection: "traffic/fault-injection.md", one_zone;
+    grpc_and_websockets: "traffic/grpc-and-websockets.md", one_zone;
+    health_checks: "traffic/health-checks.md", one_zone;
+    http_routing: "traffic/http-routing.md", one_zone;
+    load_balancer: "traffic/load-balancer.md", one_zone;
+    proxy_template: "traffic/proxy-template.md", one_zone;
+    rate_limiting: "traffic/rate-limiting.md", one_zone;
+    reverse_tunnels: "traffic/reverse-tunnels.md", two_zones;
+    rewrites_and_redirects: "traffic/rewrites-and-redirects.md", one_zone;
+    tcp_and_tls: "traffic/tcp-and-tls.md", one_zone;
+    timeouts_and_retries: "traffic/timeouts-and-retries.md", one_zone;
+    traffic_splitting: "traffic/traffic-splitting.md", one_zone;
+    zone_egress: "traffic/zone-egress.md", one_zone;
+    zone_ingress: "traffic/zone-ingress.md", two_zones;
+}
+
+/// This guide installs nftables rules, so it runs in its own network namespace, which requires
+/// root.
+#[tokio::test(flavor = "multi_thread")]
+async fn transparent_proxy() {
+    const INSIDE: &str = "TORII_TEST_DOCS_INSIDE";
+    let Some(options) = with_envoy() else { return };
+    if std::env::var_os(INSIDE).is_some() {
+        run_guide(TRANSPARENT_PROXY_PAGE, one_zone(options)).await;
+    } else if supports_namespaces() {
+        let envoy = options.envoy.unwrap();
+        rerun_in_namespace("docs::guides::transparent_proxy", INSIDE, &envoy);
+    }
+}
+
+async fn run_guide(page: &str, options: PlaygroundOptions) {
+    let envoy = options.envoy.clone().unwrap();
+    let site = Playground::start(options).await.unwrap();
+    let mut runner = ExampleRunner::new(&site, &envoy);
+    if page == TRANSPARENT_PROXY_PAGE {
+        runner.install_fake_sudo();
+    }
+    runner.run_page(page).await;
+    stop_site(site, runner).await;
+}
+
+fn full_demo(options: PlaygroundOptions) -> PlaygroundOptions {
+    options
+}
+
+fn two_zones(options: PlaygroundOptions) -> PlaygroundOptions {
+    options.nodes(1)
+}
+
+fn one_zone(options: PlaygroundOptions) -> PlaygroundOptions {
+    options.nodes(1).zones(&["east"])
+}

@@ -1,0 +1,170 @@
+//! Opens data directories and a backup written by an earlier build. See `upgrade/README.md`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use torii_local::{Playground, wait_until};
+
+use crate::{DEADLINE, without_envoy};
+
+const ARCHIVE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/e2e/upgrade/fixture.tar.gz"
+);
+/// The data of the fixture's Secret `password`.
+const PASSWORD: &str = "dGVzdC1vbmx5";
+
+fn unpack(dir: &Path) {
+    let mut tar = Command::new("tar");
+    tar.args(["-xzf", ARCHIVE, "--no-same-owner", "-C"])
+        .arg(dir);
+    assert!(tar.status().unwrap().success());
+}
+
+/// Returns a stopped deployment whose files are those of the fixture.
+async fn deployment_from_fixture() -> Playground {
+    let mut options = without_envoy().nodes(1).zones(&["east"]);
+    options.apps = false;
+    let site = Playground::start(options).await.unwrap();
+    for server in site.servers() {
+        server.kill9().await;
+    }
+    let layout = site.layout();
+    for dir in [layout.cluster_dir(), layout.file("data")] {
+        fs::remove_dir_all(dir).unwrap();
+    }
+    unpack(&layout.dir);
+    // The fixture was written on 127.0.1.x. The servers get their new addresses from flags.
+    for path in [layout.global_context(), layout.zone_context("east")] {
+        let context = fs::read_to_string(&path).unwrap();
+        let prefix = format!("//127.0.{}.", layout.net);
+        fs::write(path, context.replace("//127.0.1.", &prefix)).unwrap();
+    }
+    site
+}
+
+/// Runs a command against the global control plane. Arguments are separated by spaces.
+async fn in_global(site: &Playground, command: &str) -> String {
+    let arguments: Vec<&str> = command.split(' ').collect();
+    site.torii(&arguments, "").await.unwrap()
+}
+
+/// Like [`in_global`], against zone `east`.
+async fn in_zone(site: &Playground, command: &str) -> String {
+    let arguments: Vec<&str> = command.split(' ').collect();
+    site.torii_in("east", &arguments, "").await.unwrap()
+}
+
+fn json(text: &str) -> Value {
+    serde_json::from_str(text).unwrap()
+}
+
+#[track_caller]
+fn assert_contains(text: &str, expected: &str) {
+    assert!(text.contains(expected), "{expected:?} is not in:\n{text}");
+}
+
+/// Checks the resources that both the global data directory and the backup contain.
+async fn assert_global_resources(site: &Playground) {
+    for (resource, expected) in [
+        ("mesh default", "enabledBackend: builtin"),
+        ("secret password", PASSWORD),
+        ("meshgateway edge", "secret: shop-cert"),
+        ("meshgatewayroute shop", "kuma.io/service: shop"),
+    ] {
+        let stored = in_global(site, &format!("get {resource} -o yaml")).await;
+        assert_contains(&stored, expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_directories_of_earlier_build_open() {
+    let site = deployment_from_fixture().await;
+    let file = |name| site.layout().file(name);
+    let recorded = |name| json(&fs::read_to_string(file(name)).unwrap());
+
+    // The zone serves its stored state while the global control plane is down.
+    let zone = &site.zone("east").unwrap().control_plane;
+    zone.start().await.unwrap();
+    site.zone_ready("east").await.unwrap();
+    let explanation = in_zone(&site, "explain https://shop.example.com:8443/").await;
+    assert_contains(&explanation, "MeshGatewayRoute default/shop");
+    assert_contains(&explanation, "serving the last known good version");
+    // `names` is the earlier spelling of `hostnames`.
+    for command in ["get hostnames -o json", "get names -o json"] {
+        let hostnames = json(&in_zone(&site, command).await);
+        assert_eq!(hostnames, recorded("hostnames.json"));
+    }
+    let ingress = json(&in_zone(&site, "get zoneingress ingress-1 -o json").await);
+    assert_eq!(ingress["labels"]["torii.io/tunnels-at"], "9000");
+    // `torii audit` fails if the hash chain is broken.
+    assert_contains(&in_zone(&site, "audit").await, "default/shop-1 created");
+
+    site.global(0).unwrap().start().await.unwrap();
+    site.global_ready(0).await.unwrap();
+    // The node certificate has expired and lacks the new address, so the node must renew it first.
+    wait_until("the REST API is reachable", DEADLINE, || async {
+        site.status().await.map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
+    assert_global_resources(&site).await;
+
+    let audit = json(&in_global(&site, "audit -o json").await);
+    let old_audit = recorded("audit.json");
+    let old_records = old_audit.as_array().unwrap();
+    assert_eq!(audit.as_array().unwrap()[..old_records.len()], *old_records);
+
+    let with_token = async |name| {
+        let path = file(name).display().to_string();
+        let arguments = ["get", "meshes", "--token-file", &path];
+        site.torii(&arguments, "").await
+    };
+    with_token("operator.token").await.unwrap();
+    let rejection = with_token("revoked.token").await.unwrap_err();
+    assert_contains(&rejection.to_string(), "is revoked");
+
+    // The CA rotation resumes where it stopped.
+    assert_contains(&in_global(&site, "global ca").await, "user operator");
+    in_global(&site, "global ca --rotate --assume-trusted operator").await;
+
+    // A new write survives a restart and reaches the zone, which still uses its old token.
+    let secret = "type: Secret\nmesh: default\nname: password\ndata: Y2hhbmdlZA==\n";
+    site.apply(secret).await.unwrap();
+    site.global(0).unwrap().restart().await.unwrap();
+    site.global_ready(0).await.unwrap();
+    let get_secret = "get secret password -o yaml";
+    assert_contains(&in_global(&site, get_secret).await, "Y2hhbmdlZA==");
+    wait_until("the zone has the new Secret", DEADLINE, || async {
+        let stored = in_zone(&site, get_secret).await;
+        stored.contains("Y2hhbmdlZA==").then_some(()).ok_or(stored)
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_of_earlier_build_verifies_and_restores() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(dir.path());
+    let path = |name| dir.path().join(name).display().to_string();
+    let (backup, keys) = (path("global.backup"), path("backup.keys"));
+    let site = Playground::start(without_envoy().nodes(1).zones(&[])).await;
+    let site = site.unwrap();
+
+    let verify = ["global", "snapshot", "verify", &backup, "--key-file", &keys];
+    assert_contains(&site.torii(&verify, "").await.unwrap(), "33 resources");
+    let mut restore = verify.to_vec();
+    restore[2] = "restore";
+    restore.push("--yes");
+    site.torii(&restore, "").await.unwrap();
+
+    assert_global_resources(&site).await;
+    assert_contains(&in_global(&site, "audit").await, "restored from a backup");
+    site.apply("type: Mesh\nname: added\n").await.unwrap();
+    site.stop().await;
+}
