@@ -48,16 +48,16 @@ pub struct NodeView {
 
 /// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BrokenInvariant {
+pub struct InvariantViolation {
     /// Name of the invariant.
-    pub rule: &'static str,
+    pub invariant: &'static str,
     /// Description of the state that violates it.
     pub detail: String,
 }
 
-impl std::fmt::Display for BrokenInvariant {
+impl std::fmt::Display for InvariantViolation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}", self.rule, self.detail)
+        write!(f, "{}: {}", self.invariant, self.detail)
     }
 }
 
@@ -92,12 +92,17 @@ pub fn all() -> Vec<Box<dyn Invariant>> {
 ///
 /// # Errors
 /// Returns the first violation.
-pub fn check(rules: &mut [Box<dyn Invariant>], nodes: &[NodeView]) -> Result<(), BrokenInvariant> {
-    for rule in rules {
-        rule.check(nodes).map_err(|detail| BrokenInvariant {
-            rule: rule.name(),
-            detail,
-        })?;
+pub fn check(
+    invariants: &mut [Box<dyn Invariant>],
+    nodes: &[NodeView],
+) -> Result<(), InvariantViolation> {
+    for invariant in invariants {
+        invariant
+            .check(nodes)
+            .map_err(|detail| InvariantViolation {
+                invariant: invariant.name(),
+                detail,
+            })?;
     }
     Ok(())
 }

@@ -75,7 +75,7 @@ impl FaultProxy {
         let fault = watch::Sender::new(ConnectionFault::None);
         let accepted = Arc::new(AtomicU64::new(0));
         let stop = CancellationToken::new();
-        tokio::spawn(accept(
+        tokio::spawn(accept_loop(
             listener,
             target,
             fault.clone(),
@@ -112,7 +112,7 @@ impl Drop for FaultProxy {
     }
 }
 
-async fn accept(
+async fn accept_loop(
     listener: TcpListener,
     target: SocketAddr,
     fault: watch::Sender<ConnectionFault>,

@@ -28,8 +28,8 @@ Work offline:
   torii translate -f gateway.yaml --proxy default/edge-gateway-1
                                              render a gateway's Envoy configuration from files
 
-Start a control plane (run each `run` command in its own terminal):
-  torii global run                           start a single-node global control plane
+Start a control plane with one global node and one zone (run each `run` command in its own terminal):
+  torii global run
   torii generate zone-token --zone east > east.token
   torii zone run --name east --address 127.0.0.21 --token-file east.token
 

@@ -21,8 +21,8 @@ pub enum Exit {
     Error,
     /// 2: invalid command line.
     Usage,
-    /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `explain`, no route
-    /// matches.
+    /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `status --check`,
+    /// there is a problem; with `explain`, no route matches.
     NotServed,
     /// A specific code, such as that of a child process.
     Code(u8),

@@ -94,7 +94,7 @@ pub fn explain_outbound(
 
 /// Builds the index that results from applying all documents.
 fn build_index(documents: &[Document], zone: Option<&str>) -> Result<Index, OfflineError> {
-    let resources = admission::resources(documents, zone)?;
+    let resources = admission::admit_documents(documents, zone)?;
     let mut index = Index::new(zone.unwrap_or_default()).with_placeholders();
     let changes = resources.into_iter();
     index.apply(changes.map(|resource| (resource.key.clone(), Some(resource))));

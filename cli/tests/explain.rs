@@ -6,11 +6,14 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
-const SITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/translate/site.yaml");
+const RESOURCES: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/translate/resources.yaml"
+);
 
 fn explain(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_torii"))
-        .args(["explain", "-f", SITE])
+        .args(["explain", "-f", RESOURCES])
         .args(arguments)
         .output()
         .unwrap()
@@ -51,7 +54,7 @@ fn json_and_yaml_output_are_equivalent() {
 #[test]
 fn offline_explain_ignores_context_and_empty_variables() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_torii"));
-    command.args(["explain", "-f", SITE, "http://any.com/"]);
+    command.args(["explain", "-f", RESOURCES, "http://any.com/"]);
     let variables = [("TORII_CONTEXT", "east"), ("TORII_CA_FILE", "")];
     let output = command.envs(variables).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));

@@ -21,20 +21,20 @@ use crate::status::gossip::SharedStatus;
 /// The global control plane's implementation of the admission hooks.
 #[derive(Clone, Debug)]
 pub(crate) struct GlobalAdmissionHooks {
-    shared: SharedStatus,
+    status: SharedStatus,
     members: watch::Receiver<Membership>,
 }
 
 impl GlobalAdmissionHooks {
-    /// Creates hooks that use `shared` to find the zones connected to any of the `members`.
-    pub(crate) fn new(shared: SharedStatus, members: watch::Receiver<Membership>) -> Self {
-        Self { shared, members }
+    /// Creates hooks that use `status` to find the zones connected to any of the `members`.
+    pub(crate) fn new(status: SharedStatus, members: watch::Receiver<Membership>) -> Self {
+        Self { status, members }
     }
 
     /// Rejects the deletion of a connected zone, because its next stream would recreate the Zone
     /// (resources §4.4).
     fn check_zone_disconnected(&self, zone: &str) -> Result<(), Problem> {
-        let reported = self.shared.zones(std::iter::once(zone));
+        let reported = self.status.zones(std::iter::once(zone));
         let reported = reported.iter().find(|reported| reported.name == zone);
         match reported.and_then(|reported| reported.connected) {
             Some(true) => Err(Problem::invalid_field(
@@ -44,7 +44,7 @@ impl GlobalAdmissionHooks {
             )),
             Some(false) => Ok(()),
             None => self
-                .shared
+                .status
                 .check_all_peers_connected(zone, &self.members.borrow()),
         }
     }
@@ -54,13 +54,13 @@ impl AdmissionHooks for GlobalAdmissionHooks {
     fn dependent_changes(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         match write.resource.key.kind.as_str() {
             kind if kind == Mesh::DESCRIPTOR.name => {
-                zone_scope::validate_mesh(write, &self.shared)?;
+                zone_scope::validate_mesh(write, &self.status)?;
                 let mut changes = admit_mesh(write)?;
                 changes.extend(zone_scope::withdraw_out_of_scope(write));
                 Ok(changes)
             }
             kind if kind == Secret::DESCRIPTOR.name => {
-                zone_scope::validate_secret(write, &self.shared).map(|()| Vec::new())
+                zone_scope::validate_secret(write, &self.status).map(|()| Vec::new())
             }
             kind if kind == ExternalService::DESCRIPTOR.name => {
                 rate_limit_conflict::validate_external_service(write).map(|()| Vec::new())

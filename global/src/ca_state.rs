@@ -88,18 +88,18 @@ fn common_name(pem: &str) -> String {
 }
 
 /// Returns the key of the Config that stores the rotation state.
-pub(crate) fn key() -> ResourceKey {
+pub(crate) fn rotation_key() -> ResourceKey {
     ResourceKey::of::<Config>("", TRUST_BUNDLE_CONFIG)
 }
 
 /// Returns the rotation state in `view`, or `None` if the CA has never been rotated.
 pub(crate) fn load(view: &View) -> Option<CaRotation> {
-    let config = view.get(&key())?.decode::<Config>().ok()?;
+    let config = view.get(&rotation_key())?.decode::<Config>().ok()?;
     serde_json::from_str(&config.config).ok()
 }
 
 /// Returns a status warning while a rotation is in progress.
-pub(crate) fn warning(view: &View) -> Option<String> {
+pub(crate) fn rotation_warning(view: &View) -> Option<String> {
     let phase = load(view)?.phase;
     (phase != CaRotationPhase::Complete).then(|| {
         "a cluster CA rotation is in progress. Run `torii global ca` to see what it is waiting for, and add --rotate to continue it"

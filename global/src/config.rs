@@ -159,9 +159,9 @@ pub struct HistoryLimits {
 impl HistoryLimits {
     /// Applies the limits to a store configuration.
     pub(crate) fn apply(self, store: &mut torii_store::StoreConfig) {
-        store.ring = self.revisions.unwrap_or(store.ring).max(1);
-        store.ring_bytes = self.bytes.unwrap_or(store.ring_bytes);
-        store.ring_age = self.age.or(store.ring_age);
+        store.history_max_batches = self.revisions.unwrap_or(store.history_max_batches).max(1);
+        store.history_max_bytes = self.bytes.unwrap_or(store.history_max_bytes);
+        store.history_max_age = self.age.or(store.history_max_age);
     }
 }
 
@@ -273,7 +273,7 @@ mod tests {
         let example = help
             .split("e.g. ")
             .nth(1)
-            .and_then(|it| it.split(' ').next());
+            .and_then(|rest| rest.split(' ').next());
         let flags = GlobalFlags {
             history_age: example.map(str::to_owned),
             data_dir: Some("data".into()),

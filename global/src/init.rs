@@ -275,10 +275,10 @@ mod tests {
 
     use super::*;
 
-    fn member(name: &str, last: u8) -> ClusterMember {
+    fn member(name: &str, last_octet: u8) -> ClusterMember {
         ClusterMember {
             name: name.to_owned(),
-            address: IpAddr::from([127, 0, 0, last]),
+            address: IpAddr::from([127, 0, 0, last_octet]),
         }
     }
 
@@ -360,14 +360,16 @@ mod tests {
         assert!(admin.is_none());
         assert_eq!((first.cluster, first.ca_pem), (later.cluster, later.ca_pem));
 
-        let (lost, admin) = start(false);
+        let (after_data_loss, admin) = start(false);
         let new_token = token(admin);
         assert!(
             new_token.is_some() && new_token != first_token,
             "losing the data must produce a new admin token"
         );
         assert_eq!(
-            lost.bootstrap_secrets.map(|seed| seed.admin_token),
+            after_data_loss
+                .bootstrap_secrets
+                .map(|secrets| secrets.admin_token),
             new_token
         );
     }

@@ -168,7 +168,7 @@ fn key_fingerprint(certificate: &str) -> Result<String, TlsError> {
     Ok(CertificateInfo::parse(leaf)?.key_fingerprint())
 }
 
-fn member(node: &Node) -> Member {
+fn to_member(node: &Node) -> Member {
     Member {
         id: node.id,
         name: node.name.clone(),

@@ -37,7 +37,7 @@ pub struct ClusterFile {
     pub cluster_id: String,
     /// Name of this node.
     pub name: String,
-    /// Node number in the cluster, set once the node has become a member.
+    /// The node's Raft ID, set once the node has become a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
     /// All members, including this node.
@@ -206,8 +206,8 @@ impl NodeDir {
                 .transpose()?,
             ca_pem: read_text(&path.join(CA_CERTIFICATE))?,
             certificate_pem: read_text(&path.join(CERTIFICATE_FILE))?,
-            key_pem: read_key(path)?,
-            store_keys: read_keys(&path.join(STORE_KEYS_FILE))?,
+            key_pem: read_node_key(path)?,
+            store_keys: read_store_keys(&path.join(STORE_KEYS_FILE))?,
         })
     }
 
@@ -328,7 +328,7 @@ fn read_text(path: &Path) -> Result<String, NodeDirError> {
 
 /// Reads the key that matches the stored certificate, and completes an interrupted replacement if
 /// necessary.
-fn read_key(path: &Path) -> Result<KeyPem, NodeDirError> {
+fn read_node_key(path: &Path) -> Result<KeyPem, NodeDirError> {
     let next = path.join(NEXT_KEY_FILE);
     if next.exists() {
         let (certificate, key) = (read_text(&path.join(CERTIFICATE_FILE))?, read_text(&next)?);
@@ -351,7 +351,7 @@ fn rename(dir: &Path, from: &str, to: &str) -> Result<(), NodeDirError> {
     })
 }
 
-fn read_keys(path: &Path) -> Result<StoreKeys, NodeDirError> {
+fn read_store_keys(path: &Path) -> Result<StoreKeys, NodeDirError> {
     StoreKeys::read(path).map_err(|error| NodeDirError::Content {
         path: path.to_owned(),
         reason: error.to_string(),

@@ -1,4 +1,4 @@
-//! Peer names, numbers and addresses, and the TLS configuration of a node's ports.
+//! Peer names, Raft IDs and addresses, and the TLS configuration of a node's ports.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

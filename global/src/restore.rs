@@ -41,7 +41,7 @@ use crate::{ca_rotation, zones};
 ///
 /// # Errors
 /// Fails if the backup has no user token signing key, because restoring it would lock everyone out.
-pub fn next_token(
+pub fn admin_token_after_restore(
     backup: &Backup,
     current: Option<&str>,
     now: Timestamp,
@@ -114,7 +114,7 @@ fn merge_revocations(first: bool, mut resources: Vec<Resource>, view: &View) -> 
             .iter_mut()
             .find(|resource| resource.key == current.key)
         {
-            Some(restored) => restored.spec = merged_spec(restored, current),
+            Some(restored) => restored.spec = merge_revocation_lists(restored, current),
             None if first => resources.push(Resource::clone(current)),
             None => {}
         }
@@ -134,7 +134,7 @@ fn revocations(view: &View) -> impl Iterator<Item = &Arc<Resource>> {
 }
 
 /// Returns the spec of `list`, extended with the token IDs that only `other` contains.
-fn merged_spec(list: &Resource, other: &Resource) -> Bytes {
+fn merge_revocation_lists(list: &Resource, other: &Resource) -> Bytes {
     let [text, other_text] = [list, other].map(|list| {
         let secret = proto::Secret::decode(list.spec.clone()).unwrap_or_default();
         String::from_utf8_lossy(&secret.data.unwrap_or_default()).into_owned()
@@ -214,7 +214,7 @@ async fn reapply_revocations(
     let changes = revocations(before).filter_map(|previous| {
         let stored = restored.get(&previous.key).map(Arc::as_ref);
         let mut list = Resource::clone(stored.unwrap_or(previous));
-        list.spec = merged_spec(&list, previous);
+        list.spec = merge_revocation_lists(&list, previous);
         copy(list, stored)
     });
     let record = token.map(token_records::to_change);
@@ -300,16 +300,20 @@ mod tests {
     fn token_from_other_cluster_is_replaced_by_one_valid_after_restore() {
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let backup = backup(Some(&SigningKey::generate().unwrap()));
-        let token = next_token(&backup, Some("token-from-another-cluster"), now).unwrap();
+        let token =
+            admin_token_after_restore(&backup, Some("token-from-another-cluster"), now).unwrap();
         let keys = KeyRing::from_resources(&backup.resources);
         let claims = verify_user(token.as_ref().unwrap(), &keys, now).unwrap();
         assert_eq!(claims, UserClaims::admin());
-        assert_eq!(next_token(&backup, token.as_deref(), now).unwrap(), None);
+        assert_eq!(
+            admin_token_after_restore(&backup, token.as_deref(), now).unwrap(),
+            None
+        );
     }
 
     #[test]
     fn backup_without_signing_key_is_rejected_before_restore() {
-        assert!(next_token(&backup(None), None, Timestamp::UNIX_EPOCH).is_err());
+        assert!(admin_token_after_restore(&backup(None), None, Timestamp::UNIX_EPOCH).is_err());
     }
 
     #[tokio::test]
@@ -433,10 +437,10 @@ mod tests {
         for id in ["then", "since"] {
             assert!(keys.is_revoked(&family, id), "{id}");
         }
-        let records = token_records::tokens(&view, &keys, Timestamp::UNIX_EPOCH);
+        let records = token_records::unexpired_tokens(&view, &keys, Timestamp::UNIX_EPOCH);
         let records: Vec<_> = records.iter().map(|token| &*token.id).collect();
-        let why = "valid tokens must stay listed so that they can be revoked";
-        assert_eq!(records, ["next", "since"], "{why}");
+        let message = "valid tokens must stay listed so that they can be revoked";
+        assert_eq!(records, ["next", "since"], "{message}");
         store.shutdown().await;
     }
 }

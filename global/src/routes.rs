@@ -87,7 +87,7 @@ fn routes() -> Routes {
         .route(
             "/torii/secrets",
             [(Method::GET, Action::ReadResource(Access::Admin))],
-            get(secrets),
+            get(list_secret_placements),
         )
         .route(
             "/torii/zones/{name}/kuma",
@@ -97,17 +97,17 @@ fn routes() -> Routes {
 }
 
 /// Lists which zones hold each Secret.
-async fn secrets(
+async fn list_secret_placements(
     Extension(state): Extension<Arc<GlobalRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadResource(Access::Admin))?;
     let view = state.store.view();
-    let found = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
+    let placements = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
         zones::secret_placements(&view)
     })
     .await?;
-    Ok(axum::Json(found).into_response())
+    Ok(axum::Json(placements).into_response())
 }
 
 /// Allows a zone that is pinned as a Torii zone to connect as a Kuma zone.
@@ -175,7 +175,7 @@ fn propagation_updates(
     global: Arc<GlobalRouteState>,
     revision: u64,
 ) -> impl Stream<Item = Result<Bytes, serde_json::Error>> {
-    let changes = global.shared.changes();
+    let changes = global.shared.subscribe();
     let initial = Some((global, changes, None::<document::PropagationStatus>));
     futures::stream::unfold(initial, move |state| async move {
         let (global, mut changes, last_sent) = state?;
@@ -254,7 +254,8 @@ impl GlobalRouteState {
     /// Returns the expiry of the issuing cluster CA.
     fn ca_expiry(&self) -> Option<ExpiringCredential> {
         let rotation = ca_state::load(&self.store.view());
-        let issuing = rotation.and_then(|it| it.trust_bundle.trusted.into_iter().next());
+        let issuing =
+            rotation.and_then(|rotation| rotation.trust_bundle.trusted.into_iter().next());
         let pem = issuing.as_ref().unwrap_or(&self.initial_ca_pem);
         Some(ExpiringCredential {
             remedy: "run `torii global ca --rotate` to generate a new CA".to_owned(),
@@ -266,7 +267,7 @@ impl GlobalRouteState {
         let node_problems = self.node_problems().await;
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
-        warnings.extend(ca_state::warning(&view));
+        warnings.extend(ca_state::rotation_warning(&view));
         let members = self.store.members().borrow().clone();
         let nodes = members
             .nodes
@@ -276,7 +277,7 @@ impl GlobalRouteState {
                 address: node.address.clone(),
                 voter: node.voter,
                 leader: members.leader == Some(node.id),
-                reachable: if node.id == members.this {
+                reachable: if node.id == members.local_id {
                     Some(true)
                 } else {
                     self.shared.is_peer_connected(&node.name)

@@ -100,10 +100,10 @@ pub async fn run(
     let bind_address = config.listen_address.unwrap_or(address);
     let ports = GlobalPorts::bind(&config, bind_address, multi_node).await?;
     let mut node_dir = match existing {
-        // A node that holds its own CA takes the other branch, which reissues its certificate for
-        // the current address.
+        // A node directory that holds its own CA belongs to a cluster that started as a single
+        // node. It takes the other branch, which reissues its certificate for the current address.
         Some(node_dir) if !local_ca::exists(&path) => node_dir,
-        _ => single_node_dir(&config, address, on_bootstrap)?,
+        _ => load_single_node_dir(&config, address, on_bootstrap)?,
     };
     if node_dir.bootstrap_secrets.is_none()
         && node_dir.cluster.members.len() == 1
@@ -285,7 +285,7 @@ fn advertised_address(config: &GlobalConfig, existing: Option<&NodeDir>) -> IpAd
 }
 
 /// Reads or creates the node directory of a single-node cluster.
-fn single_node_dir(
+fn load_single_node_dir(
     config: &GlobalConfig,
     address: IpAddr,
     on_bootstrap: impl FnOnce(&GlobalAdminCredentials),
@@ -338,9 +338,9 @@ async fn update_readiness(store: Store, store_gate: Blocker) {
     let mut members = store.members();
     let mut events = store.watch(store.view().revision());
     loop {
-        let leader = members.borrow_and_update().leader.is_some();
+        let has_leader = members.borrow_and_update().leader.is_some();
         let bootstrapped = cluster_id(&store.view()).is_some();
-        match (leader, bootstrapped) {
+        match (has_leader, bootstrapped) {
             (true, true) if participates => store_gate.clear(),
             (true, true) => store_gate.block("this node is catching up with the cluster"),
             (false, _) => store_gate

@@ -117,8 +117,8 @@ impl Cidr {
 }
 
 /// Returns whether two addresses are equal except for their lowest `host_bits` bits.
-fn same_prefix(one: u128, other: u128, host_bits: u32) -> bool {
-    (one ^ other).checked_shr(host_bits).unwrap_or_default() == 0
+fn same_prefix(left: u128, right: u128, host_bits: u32) -> bool {
+    (left ^ right).checked_shr(host_bits).unwrap_or_default() == 0
 }
 
 impl std::fmt::Display for Cidr {

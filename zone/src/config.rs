@@ -268,12 +268,12 @@ impl ZoneFlags {
         let vip_cidrs = VipCidrs::parse(settings::flags_or_file(self.vip_cidr, file.vip_cidr))?;
         let seconds = |flag: Option<DurationOrSeconds>, file, default| {
             flag.or(file)
-                .map_or(Duration::from_secs(default), |value| value.0)
+                .map_or_else(|| Duration::from_secs(default), |value| value.0)
         };
         Ok(ZoneConfig {
             globals: globals
                 .iter()
-                .map(|url| parse_global(url))
+                .map(|url| parse_global_address(url))
                 .collect::<Result<_, _>>()?,
             global_ca_file: self
                 .global_ca_file
@@ -318,7 +318,7 @@ pub fn is_zone_name(name: &str) -> bool {
         && !name.ends_with('-')
 }
 
-fn parse_global(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
+fn parse_global_address(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
     let invalid = || ZoneConfigError::InvalidGlobalAddress(url.to_owned());
     let (scheme, rest) = url.split_once("://").ok_or_else(invalid)?;
     let tls = match scheme {
@@ -348,7 +348,7 @@ fn parse_global(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
 mod tests {
     use super::{GlobalAddress, ZoneConfigError, ZoneFlags};
 
-    fn named(name: &str) -> ZoneFlags {
+    fn flags_with_name(name: &str) -> ZoneFlags {
         ZoneFlags {
             name: Some(name.to_owned()),
             data_dir: Some("data".into()),
@@ -366,7 +366,7 @@ mod tests {
 
     #[test]
     fn global_address_must_be_grpc_url_with_port() {
-        let mut flags = named("east");
+        let mut flags = flags_with_name("east");
         flags.global_address = vec!["grpcs://[::1]:5685".to_owned()];
         let expected = GlobalAddress {
             host: "::1".to_owned(),
@@ -402,7 +402,10 @@ mod tests {
     fn zone_name_must_be_dns_label() {
         for name in ["", "East", "-east", "a.b", &"x".repeat(64)] {
             assert!(
-                matches!(named(name).resolve(), Err(ZoneConfigError::InvalidName(_))),
+                matches!(
+                    flags_with_name(name).resolve(),
+                    Err(ZoneConfigError::InvalidName(_))
+                ),
                 "{name}"
             );
         }

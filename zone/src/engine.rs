@@ -53,7 +53,7 @@ pub(crate) struct EngineProgress {
     /// The latest KDS checkpoint, or `None` before the first one.
     pub(crate) checkpoint: Option<Checkpoint>,
     /// Revision of the zone's store.
-    pub(crate) local: Revision,
+    pub(crate) local_revision: Revision,
 }
 
 /// A KDS checkpoint that came without resource changes, and therefore appears in no batch.
@@ -65,7 +65,7 @@ pub(crate) struct IdleCheckpoint {
     /// still has this one.
     pub(crate) stored: Checkpoint,
     /// Revision of the zone's store that contains everything up to the checkpoint.
-    pub(crate) local: Revision,
+    pub(crate) local_revision: Revision,
 }
 
 /// State of the engine task.
@@ -194,10 +194,10 @@ impl Engine {
             .map(|change| (change.key.clone(), change.after.clone()));
         let mut affected = self
             .index
-            .apply_with(last_known_good::changed(batch), changes);
+            .apply_with(last_known_good::changed_versions(batch), changes);
         self.update_disconnected(replica::changed_registrations(batch), &mut affected);
         let mut progress = self.progress.borrow().clone();
-        progress.local = progress.local.max(batch.revision);
+        progress.local_revision = progress.local_revision.max(batch.revision);
         if let Some(checkpoint) = replica::checkpoint_in(batch) {
             progress.checkpoint = Some(checkpoint);
         }
@@ -237,7 +237,7 @@ impl Engine {
         let resources = view.iter().cloned();
         let mut affected = self
             .index
-            .replace_with(last_known_good::all(view), resources);
+            .replace_with(last_known_good::all_versions(view), resources);
         let reconnected = self.index.disconnected().into_iter().map(|id| (id, false));
         let disconnected: BTreeMap<ProxyId, bool> = reconnected
             .chain(replica::unready_proxies(view).map(|id| (id, true)))
@@ -251,13 +251,13 @@ impl Engine {
         let idle = idle.filter(|idle| Some(&idle.stored) == stored.as_ref());
         let progress = EngineProgress {
             checkpoint: idle.map(|idle| idle.checkpoint.clone()).or(stored),
-            local: view.revision(),
+            local_revision: view.revision(),
         };
         self.process_affected(affected, progress).await;
     }
 
-    async fn handle_requests(&mut self, requests: EngineRequest) {
-        let mut next = Some(requests);
+    async fn handle_requests(&mut self, first: EngineRequest) {
+        let mut next = Some(first);
         while let Some(request) = next.take() {
             next = self.handle_request(request).await;
         }
@@ -271,20 +271,20 @@ impl Engine {
             // proxy is then rendered when that batch arrives.
             EngineRequest::Render(id) => {
                 let mut proxies = BTreeSet::from([id]);
-                let mut other = None;
-                while other.is_none() && proxies.len() < MAX_RENDER_BATCH {
+                let mut next_request = None;
+                while next_request.is_none() && proxies.len() < MAX_RENDER_BATCH {
                     match self.requests.try_recv() {
                         Ok(EngineRequest::Render(id)) => {
                             proxies.insert(id);
                         }
-                        Ok(request) => other = Some(request),
+                        Ok(request) => next_request = Some(request),
                         Err(_) => break,
                     }
                 }
                 self.render(proxies.clone(), progress).await;
                 // Route to a reconnected proxy only after it has its configuration.
                 self.sync_disconnected(proxies.into_iter()).await;
-                return other;
+                return next_request;
             }
             EngineRequest::SyncDisconnected(id) => {
                 self.sync_disconnected(std::iter::once(id)).await
@@ -306,7 +306,7 @@ impl Engine {
 
     async fn process_affected(&mut self, affected: AffectedProxies, mut progress: EngineProgress) {
         if let Some(idle_checkpoint) = &self.idle_checkpoint
-            && idle_checkpoint.local <= progress.local
+            && idle_checkpoint.local_revision <= progress.local_revision
         {
             // A newer batch may have advanced the stored checkpoint in the meantime.
             match replica::checkpoint(&self.store.view()).as_ref() == Some(&idle_checkpoint.stored)
@@ -347,7 +347,8 @@ impl Engine {
             // route to them, without waiting for other proxies.
             let ingresses = sidecars.extract_if(.., |id| id.is_ingress()).collect();
             self.render_and_publish(ingresses, &progress).await;
-            self.advertised_services.put(self.index.available());
+            self.advertised_services
+                .set(self.index.available_services());
             // The reconciler that this wakes runs on the same thread. Yield, or it would wait until
             // all other proxies are rendered.
             tokio::task::yield_now().await;
@@ -397,11 +398,11 @@ impl Engine {
     /// because rendering without it would disable mTLS and traffic permissions.
     async fn render_connected(&mut self, mut connected: Vec<ProxyId>) -> Vec<RenderedProxy> {
         connected.retain(|id| self.index.has_mesh_of(id));
-        let state = self.store.view();
+        let store_view = self.store.view();
         let with_mtls = connected.iter().filter(|id| self.index.has_mtls(&id.mesh));
         let with_mtls: Vec<ProxyId> = with_mtls.cloned().collect();
         if with_mtls.len() > 1 {
-            self.certificates.prepare(&state, with_mtls).await;
+            self.certificates.prepare(&store_view, with_mtls).await;
         }
         let (mut gateways, mut results) = (Vec::new(), Vec::new());
         for id in connected {
@@ -410,8 +411,8 @@ impl Engine {
                     self.certificates.forget(&id);
                     return None;
                 }
-                let issued = self.certificates.identity(&state, &id)?;
-                Some(render::identity(&issued))
+                let issued = self.certificates.identity(&store_view, &id)?;
+                Some(render::to_proxy_identity(&issued))
             };
             if let Some(view) = self.index.view(&id) {
                 let Some(input) = self.snapshots.take_render_input(&id) else {
@@ -439,7 +440,7 @@ impl Engine {
                 };
                 results.push(job.run(&self.interner));
             } else {
-                results.extend(self.render_zone_proxy(&id, &state));
+                results.extend(self.render_zone_proxy(&id, &store_view));
             }
         }
         results.extend(self.groups.render(gateways).await);
@@ -466,9 +467,9 @@ impl Engine {
 /// Returns whether revisions may go backward after `previous`, because an operator accepted a
 /// different or rolled-back global.
 fn revision_restarts(previous: &Checkpoint, current: Option<&Checkpoint>) -> bool {
-    current.is_some_and(|now| {
-        (&now.cluster_id, now.epoch) != (&previous.cluster_id, previous.epoch)
-            || now.revision < previous.revision
+    current.is_some_and(|current| {
+        (&current.cluster_id, current.epoch) != (&previous.cluster_id, previous.epoch)
+            || current.revision < previous.revision
     })
 }
 

@@ -206,7 +206,7 @@ impl KdsClient {
         for address in rotate_addresses(&self.config) {
             let disconnect = tokio::select! {
                 () = stop.cancelled() => return,
-                disconnect = self.attempt(address) => disconnect,
+                disconnect = self.run_connection(address) => disconnect,
                 () = self.reconnect.notified() => {
                     self.set_disconnected(None);
                     backoff.reset();
@@ -234,8 +234,9 @@ impl KdsClient {
     }
 
     /// Runs one connection and returns why it ended.
-    async fn attempt(&self, address: &GlobalAddress) -> Disconnected {
-        let channel = match connect::channel(&self.config, &self.trust_bundle(), address).await {
+    async fn run_connection(&self, address: &GlobalAddress) -> Disconnected {
+        let channel = match connect::open_channel(&self.config, &self.trust_bundle(), address).await
+        {
             Ok(channel) => channel,
             Err(error) => return error.to_string().into(),
         };
@@ -315,8 +316,8 @@ impl KdsClient {
         self.status.send_if_modified(|status| {
             let before = status.clone();
             change(status);
-            metrics::connected(!status.connected_to.is_empty());
-            metrics::fenced(!status.fence_reason.is_empty());
+            metrics::set_connected(!status.connected_to.is_empty());
+            metrics::set_fenced(!status.fence_reason.is_empty());
             *status != before
         });
     }

@@ -96,7 +96,7 @@ pub(crate) fn count_renders(groups: usize) {
 }
 
 /// Sets the problem gauges by resource kind and severity.
-pub(crate) fn problems(problems: &[Problem]) {
+pub(crate) fn set_problems(problems: &[Problem]) {
     let mut counts: BTreeMap<(&str, Severity), usize> = BTreeMap::new();
     for problem in problems {
         let key = (problem.kind.as_str(), problem.severity());
@@ -117,12 +117,12 @@ pub(crate) fn problems(problems: &[Problem]) {
 }
 
 /// Sets the number of unhealthy endpoints.
-pub(crate) fn unhealthy_endpoints(count: usize) {
+pub(crate) fn set_unhealthy_endpoints(count: usize) {
     metrics::gauge!(UNHEALTHY_ENDPOINTS).set(count as f64);
 }
 
 /// Sets the proxy gauge for every state. States missing from `states` are set to 0.
-pub(crate) fn proxies(states: &BTreeMap<ProxyState, usize>) {
+pub(crate) fn set_proxies(states: &BTreeMap<ProxyState, usize>) {
     let all = [
         (ProxyState::Acknowledged, "acknowledged"),
         (ProxyState::Pending, "pending"),
@@ -136,17 +136,17 @@ pub(crate) fn proxies(states: &BTreeMap<ProxyState, usize>) {
 }
 
 /// Sets whether the zone is connected to the global control plane.
-pub(crate) fn connected(connected: bool) {
+pub(crate) fn set_connected(connected: bool) {
     metrics::gauge!(CONNECTED).set(f64::from(u8::from(connected)));
 }
 
 /// Sets whether updates from the global are rejected or pending approval.
-pub(crate) fn fenced(fenced: bool) {
+pub(crate) fn set_fenced(fenced: bool) {
     metrics::gauge!(FENCED).set(f64::from(u8::from(fenced)));
 }
 
 /// Sets the latest global revision that the zone has stored.
-pub(crate) fn revision(revision: u64) {
+pub(crate) fn set_revision(revision: u64) {
     // Revisions stay far below 2^53, so the conversion is exact.
     metrics::gauge!(REVISION).set(revision as f64);
 }

@@ -106,12 +106,12 @@ pub async fn run(
     // Bind first, so that a port conflict is reported before anything else happens.
     let ports = ZonePorts::bind(&config).await?;
     let identity = identity::load_identity(&config, clock::now())?;
-    let data = config.data_dir.join("store");
+    let store_dir = config.data_dir.join("store");
     // On first start there is no cached configuration to serve, so fail fast on a bad token file.
-    if let Some(path) = config.token_file.as_ref().filter(|_| !data.exists()) {
+    if let Some(path) = config.token_file.as_ref().filter(|_| !store_dir.exists()) {
         token::from_file(path)?;
     }
-    let store = Store::open(StoreConfig::single(&config.name, data), None).await?;
+    let store = Store::open(StoreConfig::single(&config.name, store_dir), None).await?;
     // A zone with cached configuration starts even with a bad token file. The file is read again on
     // every connection.
     if let Some(path) = config
@@ -154,16 +154,16 @@ pub async fn run(
     expiry::record_metrics(ca_expiry.as_slice());
     let route_state = components.route_state(ca_expiry, certificates, &shutdown);
     let zone_routes = || {
-        let observer = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
+        let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
         let routes = routes::zone_routes().with_extension(route_state.queries.clone());
         routes
             .with_extension(Arc::clone(&route_state))
-            .with_extension(observer)
+            .with_extension(insight_source)
     };
     let api = components.api(&shutdown);
     let plain = api.clone().without_tls();
     let routers = ZoneRouters {
-        dataplane: components.dataplane(identity, &shutdown),
+        dataplane: components.dataplane_router(identity, &shutdown),
         http: router_with(plain, zone_routes()),
         api: router_with(api, zone_routes()),
         diagnostics: diagnostics::router(readiness, telemetry),
@@ -185,7 +185,7 @@ pub async fn run(
 struct Components {
     kds_client: KdsClient,
     snapshots: SnapshotCache,
-    reports: ProxyStatusTable,
+    status_table: ProxyStatusTable,
     endpoint_health: EndpointHealthTracker,
     disconnects: DisconnectTracker,
     advertised_services: AdvertisedServices,
@@ -217,13 +217,13 @@ impl Components {
             .with_scoped_routes(config.scoped_routes)
             .with_advertised_services(advertised_services.clone())
             .with_tunnels(identity.tunnel.clone());
-        let reports = ProxyStatusTable::new();
+        let status_table = ProxyStatusTable::new();
         let (disconnects, reconcile_status) =
             (DisconnectTracker::default(), ReconcileStatus::default());
         let deregistration = DeregistrationReconciler {
             disconnects: disconnects.clone(),
             snapshots: snapshots.clone(),
-            reports: reports.clone(),
+            status_table: status_table.clone(),
             engine: handle.clone(),
         };
         let deregistration = run_deregistration(
@@ -243,7 +243,8 @@ impl Components {
         tasks.spawn_loop("reconciler zone-ingress", ingresses);
         let vips = run_vips(store.clone(), reconcile_status.clone());
         tasks.spawn_loop("reconciler vips", vips);
-        let inventory = ProxyInventory::new(handle.status(), snapshots.clone(), reports.clone());
+        let inventory =
+            ProxyInventory::new(handle.status(), snapshots.clone(), status_table.clone());
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
         let server_info = Arc::new(ServerInfo::for_current_process(&config.name));
         let queries = ProxyQueryHandler {
@@ -294,7 +295,7 @@ impl Components {
         Self {
             kds_client,
             snapshots,
-            reports,
+            status_table,
             endpoint_health,
             disconnects,
             advertised_services,
@@ -341,7 +342,7 @@ impl Components {
     }
 
     /// Returns the router of the data plane port: bootstrap, ADS, LRS and HDS.
-    fn dataplane(&self, identity: ZoneIdentity, shutdown: &Shutdown) -> Router {
+    fn dataplane_router(&self, identity: ZoneIdentity, shutdown: &Shutdown) -> Router {
         let kds_client = self.kds_client.clone();
         let never_synced = !replica::has_synced(&kds_client.store.view());
         let config = kds_client.config;
@@ -351,8 +352,8 @@ impl Components {
             keys: self.keys.clone(),
             snapshots: self.snapshots.clone(),
             engine: kds_client.engine,
-            reports: self.reports.clone(),
-            grace: config.deregistration_delay,
+            status_table: self.status_table.clone(),
+            grace_period: config.deregistration_delay,
             name_release_timeout: NAME_RELEASE_TIMEOUT,
             allow_name_only_tokens: config.name_only_dataplane_tokens,
             shutdown: shutdown.clone(),
@@ -373,7 +374,7 @@ impl Components {
         }
         let ads = AdsServer::with_warming_timeout(
             admission.clone(),
-            self.reports.clone(),
+            self.status_table.clone(),
             &config.name,
             shutdown.token(),
             config.warming_timeout,
@@ -466,7 +467,7 @@ async fn update_readiness(kds_client: KdsClient, sync_gate: Blocker) {
     }
     let reached = kds_client.store.view().revision();
     if progress
-        .wait_for(|progress| progress.local >= reached)
+        .wait_for(|progress| progress.local_revision >= reached)
         .await
         .is_ok()
     {

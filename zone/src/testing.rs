@@ -82,8 +82,8 @@ impl TestZone {
             keys,
             snapshots,
             engine: handle,
-            reports: ProxyStatusTable::new(),
-            grace: Duration::ZERO,
+            status_table: ProxyStatusTable::new(),
+            grace_period: Duration::ZERO,
             name_release_timeout: Duration::from_millis(50),
             allow_name_only_tokens: true,
             shutdown: Shutdown::new(),
@@ -95,7 +95,7 @@ impl TestZone {
         let deregistration = DeregistrationReconciler {
             disconnects: admission.disconnects.clone(),
             snapshots: admission.snapshots.clone(),
-            reports: admission.reports.clone(),
+            status_table: admission.status_table.clone(),
             engine: admission.engine.clone(),
         };
         let ingresses = ZoneIngressReconciler {
@@ -188,7 +188,7 @@ impl TestZone {
     pub(crate) async fn wait_for_engine(&self) {
         let revision = self.store.view().revision();
         let mut progress = self.admission.engine.progress();
-        let reached = progress.wait_for(|progress| progress.local >= revision);
+        let reached = progress.wait_for(|progress| progress.local_revision >= revision);
         tokio::time::timeout(Duration::from_secs(30), reached)
             .await
             .expect("timed out waiting for the engine")

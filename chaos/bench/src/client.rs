@@ -22,7 +22,7 @@ use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_render::TypeUrl;
 
-const PATH: &str =
+const DELTA_ADS_PATH: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
 /// Maximum number of streams being opened concurrently. The zone authenticates each of them.
 const MAX_CONCURRENT_OPENS: usize = 256;
@@ -60,7 +60,7 @@ pub struct Target {
     pub address: Ipv4Addr,
     pub ca: String,
     pub token: String,
-    pub per_connection: usize,
+    pub streams_per_connection: usize,
     /// Node metadata that each stream sends.
     pub metadata: Struct,
     /// Route configuration that every stream subscribes to. With `None`, the initial sync ends with
@@ -76,21 +76,25 @@ pub trait StreamObserver: Send + Sync + 'static {
     /// Called when a stream has completed its initial sync.
     fn on_synced(&self) {}
 
+    /// Called when a stream has ended.
     fn on_closed(&self);
 }
 
 /// Opens a stream for each proxy name. The streams stay open until the returned set is dropped.
-pub async fn open(
+///
+/// # Errors
+/// Fails if a connection cannot be established.
+pub async fn open_streams(
     target: &Target,
     names: Vec<String>,
     observer: &Arc<impl StreamObserver>,
 ) -> Result<JoinSet<()>, Box<dyn Error>> {
     let mut streams = JoinSet::new();
-    let opening = Arc::new(tokio::sync::Semaphore::new(MAX_CONCURRENT_OPENS));
-    for names in names.chunks(target.per_connection) {
+    let open_permits = Arc::new(tokio::sync::Semaphore::new(MAX_CONCURRENT_OPENS));
+    for names in names.chunks(target.streams_per_connection) {
         let channel = connect(target).await?;
         for name in names {
-            let permit = Arc::clone(&opening).acquire_owned().await?;
+            let permit = Arc::clone(&open_permits).acquire_owned().await?;
             let (target, name, observer, channel) = (
                 target.clone(),
                 name.clone(),
@@ -98,7 +102,7 @@ pub async fn open(
                 channel.clone(),
             );
             streams.spawn(async move {
-                let result = stream(&target, &name, &*observer, channel, permit).await;
+                let result = run_stream(&target, &name, &*observer, channel, permit).await;
                 observer.on_closed();
                 if let Err(error) = result {
                     eprintln!("stream {name} failed: {error}");
@@ -118,12 +122,12 @@ async fn connect(target: &Target) -> Result<Channel, tonic::transport::Error> {
         .await
 }
 
-async fn stream(
+async fn run_stream(
     target: &Target,
     name: &str,
     observer: &impl StreamObserver,
     channel: Channel,
-    opening: tokio::sync::OwnedSemaphorePermit,
+    open_permit: tokio::sync::OwnedSemaphorePermit,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     let (requests, receiver) = mpsc::channel(8);
     let mut request = tonic::Request::new(ReceiverStream::new(receiver));
@@ -145,11 +149,15 @@ async fn stream(
     grpc.ready().await?;
     let codec = ProstCodec::<DeltaDiscoveryRequest, PartialResponse>::new();
     let response = grpc
-        .streaming(request, http::uri::PathAndQuery::from_static(PATH), codec)
+        .streaming(
+            request,
+            http::uri::PathAndQuery::from_static(DELTA_ADS_PATH),
+            codec,
+        )
         .await?;
     let mut responses = response.into_inner();
-    let mut opening = Some(opening);
-    let last = match target.route_config {
+    let mut open_permit = Some(open_permit);
+    let last_initial_type = match target.route_config {
         Some(_) => TypeUrl::Route,
         None => TypeUrl::Listener,
     };
@@ -165,7 +173,7 @@ async fn stream(
                     .collect();
                 Some(subscribe_request(None, TypeUrl::Endpoint, names?))
             }
-            (Some(TypeUrl::Listener), Some(route_config)) if opening.is_some() => Some(
+            (Some(TypeUrl::Listener), Some(route_config)) if open_permit.is_some() => Some(
                 subscribe_request(None, TypeUrl::Route, vec![route_config.clone()]),
             ),
             _ => None,
@@ -180,7 +188,7 @@ async fn stream(
             requests.send(subscription).await?;
         }
         observer.on_ack(&delta);
-        if delta.resource_type() == Some(last) && opening.take().is_some() {
+        if delta.resource_type() == Some(last_initial_type) && open_permit.take().is_some() {
             observer.on_synced();
         }
     }

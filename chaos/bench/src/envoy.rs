@@ -14,6 +14,9 @@ pub struct Envoy {
 
 impl Envoy {
     /// Starts the Envoy at `binary` and points it at `server`.
+    ///
+    /// # Errors
+    /// Fails if the bootstrap file cannot be written or the process cannot be spawned.
     pub fn start(binary: &Path, server: SocketAddr) -> Result<Self, Box<dyn Error>> {
         let dir = tempfile::tempdir()?;
         let file = dir.path().join("bootstrap.json");

@@ -29,11 +29,17 @@ pub struct BaselineServer {
 }
 
 impl BaselineServer {
-    /// Serves the snapshot `first` on `address` over plaintext HTTP/2 until the process exits.
-    pub async fn start(address: SocketAddr, first: Arc<XdsSnapshot>) -> std::io::Result<Self> {
+    /// Serves `initial_snapshot` on `address` over plaintext HTTP/2 until the process exits.
+    ///
+    /// # Errors
+    /// Fails if `address` cannot be bound.
+    pub async fn start(
+        address: SocketAddr,
+        initial_snapshot: Arc<XdsSnapshot>,
+    ) -> std::io::Result<Self> {
         let (pushes, incoming) = mpsc::channel(1);
         let service = Service {
-            first,
+            initial_snapshot,
             pushes: Arc::new(Mutex::new(Some(incoming))),
         };
         let listener = tokio::net::TcpListener::bind(address).await?;
@@ -57,7 +63,7 @@ impl BaselineServer {
 
 #[derive(Debug)]
 struct Service {
-    first: Arc<XdsSnapshot>,
+    initial_snapshot: Arc<XdsSnapshot>,
     pushes: Arc<Mutex<Option<mpsc::Receiver<Arc<XdsSnapshot>>>>>,
 }
 
@@ -87,10 +93,10 @@ impl AggregatedDiscoveryService for Service {
         let pushes = pushes.ok_or_else(|| Status::unavailable("only one stream is supported"))?;
         let (responses, receiver) = mpsc::channel(64);
         let session = Session {
-            snapshot: Arc::clone(&self.first),
-            eds: BTreeSet::new(),
+            snapshot: Arc::clone(&self.initial_snapshot),
+            eds_subscriptions: BTreeSet::new(),
             nonce: 0,
-            step: Step::Idle,
+            push_state: PushState::Idle,
             responses,
         };
         tokio::spawn(session.run(request.into_inner(), pushes));
@@ -102,7 +108,7 @@ impl AggregatedDiscoveryService for Service {
 
 /// State of a push.
 #[derive(Debug)]
-enum Step {
+enum PushState {
     Idle,
     /// New clusters were sent. Their ACK means that they are warm.
     Warming {
@@ -118,9 +124,9 @@ enum Step {
 
 struct Session {
     snapshot: Arc<XdsSnapshot>,
-    eds: BTreeSet<String>,
+    eds_subscriptions: BTreeSet<String>,
     nonce: u64,
-    step: Step,
+    push_state: PushState,
     responses: mpsc::Sender<DeltaDiscoveryResponse>,
 }
 
@@ -149,7 +155,7 @@ impl Session {
             self.on_ack(&request.response_nonce).await;
         }
         if type_url == TypeUrl::Endpoint {
-            self.eds
+            self.eds_subscriptions
                 .extend(request.resource_names_subscribe.iter().cloned());
         }
         let wildcard = matches!(
@@ -171,25 +177,27 @@ impl Session {
 
     async fn push(&mut self, snapshot: Arc<XdsSnapshot>) {
         let old = std::mem::replace(&mut self.snapshot, snapshot);
-        let clusters = changed(&old, &self.snapshot, TypeUrl::Cluster);
+        let clusters = changed_resources(&old, &self.snapshot, TypeUrl::Cluster);
         if clusters.is_empty() {
-            self.switch(old).await;
+            self.switch_route(old).await;
         } else {
             let nonce = self.send(TypeUrl::Cluster, &clusters, Vec::new()).await;
-            self.step = Step::Warming { nonce, old };
+            self.push_state = PushState::Warming { nonce, old };
         }
     }
 
-    async fn switch(&mut self, old: Arc<XdsSnapshot>) {
-        let routes = changed(&old, &self.snapshot, TypeUrl::Route);
+    async fn switch_route(&mut self, old: Arc<XdsSnapshot>) {
+        let routes = changed_resources(&old, &self.snapshot, TypeUrl::Route);
         let nonce = self.send(TypeUrl::Route, &routes, Vec::new()).await;
-        self.step = Step::Switching { nonce, old };
+        self.push_state = PushState::Switching { nonce, old };
     }
 
     async fn on_ack(&mut self, nonce: &str) {
-        match std::mem::replace(&mut self.step, Step::Idle) {
-            Step::Warming { nonce: sent, old } if sent == nonce => self.switch(old).await,
-            Step::Switching { nonce: sent, old } if sent == nonce => {
+        match std::mem::replace(&mut self.push_state, PushState::Idle) {
+            PushState::Warming { nonce: sent, old } if sent == nonce => {
+                self.switch_route(old).await
+            }
+            PushState::Switching { nonce: sent, old } if sent == nonce => {
                 let removed: Vec<_> = old
                     .of_type(TypeUrl::Cluster)
                     .filter(|resource| {
@@ -203,7 +211,7 @@ impl Session {
                     self.send(TypeUrl::Cluster, &[], removed).await;
                 }
             }
-            step => self.step = step,
+            push_state => self.push_state = push_state,
         }
     }
 
@@ -235,7 +243,11 @@ impl Session {
     }
 }
 
-fn changed(old: &XdsSnapshot, new: &XdsSnapshot, type_url: TypeUrl) -> Vec<Arc<XdsResource>> {
+fn changed_resources(
+    old: &XdsSnapshot,
+    new: &XdsSnapshot,
+    type_url: TypeUrl,
+) -> Vec<Arc<XdsResource>> {
     new.of_type(type_url)
         .filter(|resource| {
             old.get(type_url, &resource.name)

@@ -10,6 +10,9 @@ use torii_resource::format::universal;
 use torii_resource::{Mode, Resource, Revision, Stamp};
 
 /// Returns the gateway's xDS snapshot for the given resource documents.
+///
+/// # Errors
+/// Fails if a document is invalid or the documents do not define the gateway.
 pub fn render(documents: &[String]) -> Result<XdsSnapshot, Box<dyn Error>> {
     let mode = Mode::Zone("floor".to_owned());
     let mut index = Index::new("floor");

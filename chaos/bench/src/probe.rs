@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 /// The parts of a gateway response that the probe compares.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProbeResponse {
+pub struct BenchResponse {
     /// HTTP status.
     pub status: u16,
     /// Value of the response header `x-torii-change`, or empty.
@@ -19,7 +19,7 @@ pub struct ProbeResponse {
     pub body: String,
 }
 
-impl ProbeResponse {
+impl BenchResponse {
     pub fn ok(header: &str, body: &str) -> Self {
         Self {
             status: 200,
@@ -31,8 +31,8 @@ impl ProbeResponse {
 
 #[derive(Debug)]
 struct Expected {
-    old: ProbeResponse,
-    new: ProbeResponse,
+    old: BenchResponse,
+    new: BenchResponse,
     seen_new: bool,
 }
 
@@ -42,7 +42,7 @@ struct Shared {
     stop: AtomicBool,
     requests: AtomicU64,
     unexpected: AtomicU64,
-    last_unexpected: Mutex<Option<ProbeResponse>>,
+    last_unexpected: Mutex<Option<BenchResponse>>,
 }
 
 /// A thread that polls one gateway.
@@ -77,7 +77,7 @@ impl Probe {
     }
 
     /// Expects only `old` or `new` from now on, and only `new` once it has been seen.
-    pub fn expect(&self, old: ProbeResponse, new: ProbeResponse) {
+    pub fn expect(&self, old: BenchResponse, new: BenchResponse) {
         while self.changed.try_recv().is_ok() {}
         *lock(&self.shared.expected) = Some(Expected {
             old,
@@ -101,7 +101,7 @@ impl Probe {
     }
 
     /// Returns the last unexpected response, for diagnosing a failed run.
-    pub fn last_unexpected(&self) -> Option<ProbeResponse> {
+    pub fn last_unexpected(&self) -> Option<BenchResponse> {
         lock(&self.shared.last_unexpected).clone()
     }
 }
@@ -138,11 +138,11 @@ fn run(address: SocketAddr, request: &[u8], shared: &Shared, changed_tx: &mpsc::
 
 fn check_response(
     shared: &Shared,
-    response: io::Result<ProbeResponse>,
+    response: io::Result<BenchResponse>,
     now: Instant,
     changed_tx: &mpsc::Sender<Instant>,
 ) {
-    let response = response.unwrap_or_else(|error| ProbeResponse {
+    let response = response.unwrap_or_else(|error| BenchResponse {
         status: 0,
         header: String::new(),
         body: error.to_string(),
@@ -166,7 +166,7 @@ fn send_request(
     address: SocketAddr,
     connection: &mut Option<TcpStream>,
     request: &[u8],
-) -> io::Result<ProbeResponse> {
+) -> io::Result<BenchResponse> {
     let stream = match connection {
         Some(stream) => stream,
         None => {
@@ -185,7 +185,7 @@ fn send_request(
 
 /// Sends a request and returns the response and whether the connection stays open. Supports only
 /// what the measured gateways send: a body with `content-length`, or no body.
-fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<(ProbeResponse, bool)> {
+fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<(BenchResponse, bool)> {
     stream.write_all(request)?;
     let mut buffer = Vec::with_capacity(1024);
     let mut chunk = [0; 4096];
@@ -222,7 +222,7 @@ fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<(ProbeResponse
         .and_then(|text| text.parse().ok())
         .unwrap_or(0);
     let body = buffer.get(head_end..head_end + length).unwrap_or_default();
-    let response = ProbeResponse {
+    let response = BenchResponse {
         status,
         header: field("x-torii-change").unwrap_or_default(),
         body: String::from_utf8_lossy(body).trim().to_owned(),

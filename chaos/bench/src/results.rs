@@ -19,6 +19,9 @@ impl Results {
     }
 
     /// Merges the results into the JSON file at `path`.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         let existing = fs::read(path).unwrap_or_default();
         let mut map: BTreeMap<String, f64> = serde_json::from_slice(&existing).unwrap_or_default();

@@ -17,32 +17,32 @@ use torii_chaos::sim::{RunOutcome, RunPlan, run};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let value = |name: &str| -> Option<u64> {
+    let flag_value = |name: &str| -> Option<u64> {
         let at = arguments.iter().position(|argument| argument == name)?;
         arguments.get(at + 1)?.parse().ok()
     };
-    let single_seed = value("--seed");
+    let single_seed = flag_value("--seed");
     let first_seed = single_seed.unwrap_or_else(time_based_seed);
-    let (minutes, busy) = (value("--minutes"), value("--busy-minutes"));
-    let time = minutes.or(busy);
-    let count = value("--count").unwrap_or(match (single_seed, time) {
+    let (minutes, cpu_minutes) = (flag_value("--minutes"), flag_value("--busy-minutes"));
+    let time = minutes.or(cpu_minutes);
+    let count = flag_value("--count").unwrap_or(match (single_seed, time) {
         (Some(_), None) => 1,
         _ => u64::MAX,
     });
     let campaign = Campaign {
-        next: AtomicU64::new(first_seed),
-        last: first_seed.saturating_add(count - 1),
+        next_seed: AtomicU64::new(first_seed),
+        last_seed: first_seed.saturating_add(count - 1),
         started_at: Instant::now(),
         time_limit: (count == u64::MAX)
-            .then(|| Duration::from_secs(60 * busy.or(minutes).unwrap_or(1))),
-        use_cpu_time: busy.is_some(),
+            .then(|| Duration::from_secs(60 * cpu_minutes.or(minutes).unwrap_or(1))),
+        use_cpu_time: cpu_minutes.is_some(),
         full_trace: arguments.iter().any(|argument| argument == "--trace"),
         failed: AtomicBool::new(false),
         total: Mutex::default(),
     };
     println!("first seed: {first_seed}");
     thread::scope(|scope| {
-        for _ in 0..value("--jobs").unwrap_or(1) {
+        for _ in 0..flag_value("--jobs").unwrap_or(1) {
             scope.spawn(|| campaign.run_seeds());
         }
     });
@@ -72,8 +72,8 @@ fn cpu_time() -> Option<Duration> {
 
 /// State shared by all jobs.
 struct Campaign {
-    next: AtomicU64,
-    last: u64,
+    next_seed: AtomicU64,
+    last_seed: u64,
     started_at: Instant,
     time_limit: Option<Duration>,
     /// Whether the time limit is CPU time instead of wall-clock time.
@@ -91,8 +91,8 @@ impl Campaign {
                 .time_limit
                 .is_none_or(|time_limit| self.elapsed() < time_limit)
         {
-            let seed = self.next.fetch_add(1, Ordering::Relaxed);
-            if seed > self.last {
+            let seed = self.next_seed.fetch_add(1, Ordering::Relaxed);
+            if seed > self.last_seed {
                 return;
             }
             let plan = RunPlan {
@@ -114,8 +114,8 @@ impl Campaign {
     }
 
     fn elapsed(&self) -> Duration {
-        let busy = self.use_cpu_time.then(cpu_time).flatten();
-        busy.unwrap_or_else(|| self.started_at.elapsed())
+        let cpu_elapsed = self.use_cpu_time.then(cpu_time).flatten();
+        cpu_elapsed.unwrap_or_else(|| self.started_at.elapsed())
     }
 
     fn total(&self) -> std::sync::MutexGuard<'_, Totals> {
@@ -128,14 +128,14 @@ impl Campaign {
 struct Totals {
     runs: u64,
     steps: u64,
-    acknowledged: usize,
-    unknown: usize,
+    acknowledged_writes: usize,
+    unknown_writes: usize,
     operations: usize,
-    undecided: usize,
+    undecided_keys: usize,
     revisions: usize,
     snapshots: u64,
-    lost: u64,
-    duplicated: u64,
+    datagrams_lost: u64,
+    datagrams_duplicated: u64,
     faults: BTreeMap<String, u64>,
     /// For each voter count, the number of runs that had it at some point.
     runs_by_voter_count: BTreeMap<usize, u64>,
@@ -147,24 +147,24 @@ impl Totals {
     fn add(&mut self, outcome: &RunOutcome) {
         self.runs += 1;
         self.steps += outcome.steps;
-        self.acknowledged += outcome.acknowledged;
-        self.unknown += outcome.unknown;
+        self.acknowledged_writes += outcome.acknowledged;
+        self.unknown_writes += outcome.unknown;
         self.operations += outcome.linearizability.operations;
-        self.undecided += outcome.linearizability.undecided;
+        self.undecided_keys += outcome.linearizability.undecided;
         self.revisions += outcome.watch_counts.0;
         self.snapshots += outcome.watch_counts.1;
-        self.lost += outcome.packet_faults.0;
-        self.duplicated += outcome.packet_faults.1;
+        self.datagrams_lost += outcome.packet_faults.0;
+        self.datagrams_duplicated += outcome.packet_faults.1;
         for (fault, count) in &outcome.faults {
             *self.faults.entry(format!("{fault:?}")).or_default() += count;
         }
         for size in &outcome.voter_counts {
             *self.runs_by_voter_count.entry(*size).or_default() += 1;
         }
-        let all = [3, 5, 7]
+        let has_all_sizes = [3, 5, 7]
             .iter()
             .all(|size| outcome.voter_counts.contains(size));
-        self.runs_with_all_sizes += u64::from(all);
+        self.runs_with_all_sizes += u64::from(has_all_sizes);
     }
 
     fn print(&self) {
@@ -172,7 +172,7 @@ impl Totals {
         println!("faults injected: {:?}", self.faults);
         println!(
             "datagrams lost: {}, duplicated: {}",
-            self.lost, self.duplicated
+            self.datagrams_lost, self.datagrams_duplicated
         );
         println!(
             "runs by voter count reached: {:?}; {} reached three, five and seven",
@@ -181,7 +181,7 @@ impl Totals {
         println!("simulation steps: {}", self.steps);
         println!(
             "writes acknowledged: {}, unknown: {}; operations verified as linearizable: {}, keys undecided: {}",
-            self.acknowledged, self.unknown, self.operations, self.undecided
+            self.acknowledged_writes, self.unknown_writes, self.operations, self.undecided_keys
         );
         println!(
             "revisions seen by watchers: {}, snapshots sent to watchers: {}",

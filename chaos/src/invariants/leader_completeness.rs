@@ -11,7 +11,7 @@ use crate::invariants::{Invariant, NodeView, running};
 #[derive(Debug, Default)]
 pub struct LeaderCompleteness {
     committed: BTreeMap<u64, LogPosition>,
-    checked: BTreeSet<(u64, u64)>,
+    checked_leaders: BTreeSet<(u64, u64)>,
 }
 
 impl Invariant for LeaderCompleteness {
@@ -25,35 +25,35 @@ impl Invariant for LeaderCompleteness {
                 continue;
             }
             let leader_id = (probe.term, node.node);
-            if !self.checked.insert(leader_id) {
+            if !self.checked_leaders.insert(leader_id) {
                 continue;
             }
-            let first = node
+            let first_index = node
                 .entries
                 .first()
                 .map_or(u64::MAX, |entry| entry.position.index);
-            for (index, at) in self.committed.range(first..) {
+            for (index, position) in self.committed.range(first_index..) {
                 // Entries of later leaders were committed after this election.
-                if (at.term, at.leader) >= leader_id {
+                if (position.term, position.leader) >= leader_id {
                     break;
                 }
-                let offset = usize::try_from(index - first).unwrap_or(usize::MAX);
+                let offset = usize::try_from(index - first_index).unwrap_or(usize::MAX);
                 let actual = node.entries.get(offset).map(|entry| entry.position);
-                if actual != Some(*at) {
+                if actual != Some(*position) {
                     return Err(format!(
-                        "node {} leads term {} with {actual:?} instead of committed entry {at:?}",
+                        "node {} leads term {} with {actual:?} instead of committed entry {position:?}",
                         node.node, probe.term
                     ));
                 }
             }
-            let end = probe.last.map_or(0, |last| last.index);
+            let last_index = probe.last.map_or(0, |last| last.index);
             let missing = self
                 .committed
-                .range(end + 1..)
-                .find(|(_, at)| (at.term, at.leader) < leader_id);
-            if let Some((_, at)) = missing {
+                .range(last_index + 1..)
+                .find(|(_, position)| (position.term, position.leader) < leader_id);
+            if let Some((_, position)) = missing {
                 return Err(format!(
-                    "node {} leads term {}, but its log ends at {end}, before committed entry {at:?}",
+                    "node {} leads term {}, but its log ends at {last_index}, before committed entry {position:?}",
                     node.node, probe.term
                 ));
             }

@@ -14,7 +14,7 @@ use crate::invariants::{Invariant, NodeView};
 /// predecessor.
 #[derive(Debug, Default)]
 pub struct LogMatching {
-    seen: BTreeMap<LogPosition, (u32, Option<LogPosition>)>,
+    observed_entries: BTreeMap<LogPosition, (u32, Option<LogPosition>)>,
 }
 
 impl LogMatching {
@@ -32,7 +32,7 @@ impl LogMatching {
                 ));
             }
             let recorded = self
-                .seen
+                .observed_entries
                 .entry(entry.position)
                 .or_insert((entry.digest, previous_position));
             if recorded.0 != entry.digest {

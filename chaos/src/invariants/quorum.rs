@@ -16,27 +16,27 @@ use crate::invariants::{Invariant, NodeView, running};
 /// Checker that tracks how much of the committed log was checked, and the voters at that point.
 #[derive(Debug, Default)]
 pub struct Quorum {
-    checked: u64,
-    /// Index and voter sets of the latest membership below `checked`. `None` before the first
-    /// membership.
+    first_unchecked_index: u64,
+    /// Index and voter sets of the latest membership below `first_unchecked_index`. `None` before
+    /// the first membership.
     effective_membership: Option<(u64, Vec<Vec<u64>>)>,
 }
 
-fn has_on_disk(node: &NodeView, at: LogPosition) -> bool {
+fn has_on_disk(node: &NodeView, position: LogPosition) -> bool {
     let snapshot = node.durable.purged.max(node.durable.snapshot);
-    snapshot.is_some_and(|end| end >= at.index)
+    snapshot.is_some_and(|end| end >= position.index)
         || node
             .durable
             .entries
             .iter()
-            .any(|entry| entry.position == at)
+            .any(|entry| entry.position == position)
 }
 
 /// Returns whether `holders` includes a majority of every voter set.
-fn is_quorum(holders: &BTreeSet<u64>, nodes: &[NodeView], sets: &[Vec<u64>]) -> bool {
+fn is_quorum(holders: &BTreeSet<u64>, nodes: &[NodeView], voter_sets: &[Vec<u64>]) -> bool {
     // It is unknown whether a node that lost its disk had the entry, so assume that it did.
     let lost_disk = |voter: &u64| nodes.iter().all(|node| node.node != *voter);
-    sets.iter().all(|voters| {
+    voter_sets.iter().all(|voters| {
         let holding = voters
             .iter()
             .filter(|voter| holders.contains(voter) || lost_disk(voter));
@@ -44,13 +44,13 @@ fn is_quorum(holders: &BTreeSet<u64>, nodes: &[NodeView], sets: &[Vec<u64>]) -> 
     })
 }
 
-/// Returns the memberships, by index, from the logs that contain the entry `at`. Other logs may
-/// contain memberships that never took effect.
-fn memberships(nodes: &[NodeView], at: LogPosition) -> BTreeMap<u64, &Vec<Vec<u64>>> {
+/// Returns the memberships, by index, from the logs that contain the entry at `position`. Other
+/// logs may contain memberships that never took effect.
+fn memberships(nodes: &[NodeView], position: LogPosition) -> BTreeMap<u64, &Vec<Vec<u64>>> {
     let logs = nodes
         .iter()
         .flat_map(|node| [&node.entries, &node.durable.entries]);
-    let with_entry = logs.filter(|log| log.iter().any(|entry| entry.position == at));
+    let with_entry = logs.filter(|log| log.iter().any(|entry| entry.position == position));
     let memberships = with_entry
         .flatten()
         .filter_map(|entry| Some((entry.position.index, entry.voters.as_ref()?)));
@@ -58,9 +58,9 @@ fn memberships(nodes: &[NodeView], at: LogPosition) -> BTreeMap<u64, &Vec<Vec<u6
 }
 
 impl Quorum {
-    fn check_committed(&mut self, at: LogPosition, nodes: &[NodeView]) -> Result<(), String> {
-        let mut earlier = memberships(nodes, at);
-        let later = earlier.split_off(&(at.index + 1));
+    fn check_committed(&mut self, position: LogPosition, nodes: &[NodeView]) -> Result<(), String> {
+        let mut earlier = memberships(nodes, position);
+        let later = earlier.split_off(&(position.index + 1));
         if let Some((index, voters)) = earlier.pop_last()
             && self
                 .effective_membership
@@ -69,15 +69,15 @@ impl Quorum {
         {
             self.effective_membership = Some((index, voters.clone()));
         }
-        let holders = nodes.iter().filter(|node| has_on_disk(node, at));
+        let holders = nodes.iter().filter(|node| has_on_disk(node, position));
         let holders: BTreeSet<u64> = holders.map(|node| node.node).collect();
         let effective_membership = self.effective_membership.iter().map(|(_, voters)| voters);
         let mut candidates = effective_membership.chain(later.into_values());
-        if candidates.any(|sets| is_quorum(&holders, nodes, sets)) {
+        if candidates.any(|voter_sets| is_quorum(&holders, nodes, voter_sets)) {
             return Ok(());
         }
         Err(format!(
-            "only {holders:?} have {at:?} on disk, but the membership is {:?}",
+            "only {holders:?} have {position:?} on disk, but the membership is {:?}",
             self.effective_membership
         ))
     }
@@ -96,14 +96,14 @@ impl Invariant for Quorum {
             return Ok(());
         };
         for entry in &node.entries {
-            if (self.checked..=committed.index).contains(&entry.position.index) {
+            if (self.first_unchecked_index..=committed.index).contains(&entry.position.index) {
                 self.check_committed(entry.position, nodes)
                     .map_err(|reason| {
                         format!("committed according to node {}: {reason}", node.node)
                     })?;
             }
         }
-        self.checked = self.checked.max(committed.index + 1);
+        self.first_unchecked_index = self.first_unchecked_index.max(committed.index + 1);
         Ok(())
     }
 }

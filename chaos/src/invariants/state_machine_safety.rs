@@ -10,7 +10,7 @@ use crate::invariants::{Invariant, NodeView, running};
 /// Checker that records the state digest of each revision and the first node that reported it.
 #[derive(Debug, Default)]
 pub struct StateMachineSafety {
-    seen: BTreeMap<u64, (Digest, u64)>,
+    digests: BTreeMap<u64, (Digest, u64)>,
 }
 
 impl Invariant for StateMachineSafety {
@@ -21,7 +21,7 @@ impl Invariant for StateMachineSafety {
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for (node, probe) in running(nodes) {
             let (revision, digest) = probe.state;
-            let recorded = self.seen.entry(revision).or_insert((digest, node.node));
+            let recorded = self.digests.entry(revision).or_insert((digest, node.node));
             if recorded.0 != digest {
                 return Err(format!(
                     "at revision {revision} node {} has {digest}, but node {} had {}",

@@ -27,7 +27,7 @@ struct Shared {
 #[derive(Clone, Debug, Default)]
 pub struct WatcherReplica {
     /// Latest revision that the watcher has applied.
-    pub seen: Revision,
+    pub revision: Revision,
     state: BTreeMap<String, String>,
 }
 
@@ -65,12 +65,12 @@ impl ObservedBatches {
 
     /// Compares a watcher's replica with `view` if both are at the same revision.
     pub fn compare(&self, node: &str, replica: &WatcherReplica, view: &View) {
-        let expected = contents(view);
-        if replica.seen == view.revision() && replica.state != expected {
+        let expected = view_contents(view);
+        if replica.revision == view.revision() && replica.state != expected {
             self.shared().violation.get_or_insert_with(|| {
                 format!(
                     "watcher on {node} has {:?} at revision {}, but the store has {expected:?}",
-                    replica.state, replica.seen
+                    replica.state, replica.revision
                 )
             });
         }
@@ -88,10 +88,10 @@ impl Shared {
         replica: &mut WatcherReplica,
         batch: &Batch,
     ) -> Result<(), String> {
-        if batch.revision != replica.seen.next() {
+        if batch.revision != replica.revision.next() {
             return Err(format!(
                 "watcher on {node} received revision {} after {}",
-                batch.revision, replica.seen
+                batch.revision, replica.revision
             ));
         }
         let changes: BatchContents = batch
@@ -111,7 +111,7 @@ impl Shared {
                 None => replica.state.remove(key),
             };
         }
-        replica.seen = batch.revision;
+        replica.revision = batch.revision;
         let recorded = self
             .batches
             .entry(batch.revision)
@@ -127,20 +127,20 @@ impl Shared {
 }
 
 fn apply_snapshot(node: &str, replica: &mut WatcherReplica, view: &View) -> Result<(), String> {
-    if view.revision() <= replica.seen {
+    if view.revision() <= replica.revision {
         return Err(format!(
             "watcher on {node} received a snapshot of revision {} after {}",
             view.revision(),
-            replica.seen
+            replica.revision
         ));
     }
-    replica.seen = view.revision();
-    replica.state = contents(view);
+    replica.revision = view.revision();
+    replica.state = view_contents(view);
     Ok(())
 }
 
 /// Returns all keys of a view with their values.
-pub fn contents(view: &View) -> BTreeMap<String, String> {
+pub fn view_contents(view: &View) -> BTreeMap<String, String> {
     view.iter()
         .map(|resource| (resource.key.name.clone(), lossy_string(&resource.spec)))
         .collect()

@@ -55,7 +55,7 @@ pub struct Operation {
 
 /// An acknowledged write and the revision that the store assigned to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Acknowledged {
+pub struct AcknowledgedWrite {
     /// Logical time of the request.
     pub start: u64,
     /// Logical time of the response.
@@ -68,7 +68,7 @@ pub struct Acknowledged {
 
 /// A linearizable read of the whole store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReadAt {
+pub struct StoreRead {
     /// Logical time of the request.
     pub start: u64,
     /// Logical time of the response.
@@ -83,9 +83,9 @@ pub struct History {
     /// Single-key operations.
     pub operations: Vec<Operation>,
     /// Acknowledged writes.
-    pub acknowledged: Vec<Acknowledged>,
+    pub acknowledged: Vec<AcknowledgedWrite>,
     /// Reads of the whole store.
-    pub reads: Vec<ReadAt>,
+    pub reads: Vec<StoreRead>,
     clock: u64,
 }
 
@@ -122,11 +122,11 @@ impl Recorder {
     pub fn complete(
         &self,
         in_flight: &InFlightOps,
-        result: impl IntoIterator<Item = ClientResult>,
+        results: impl IntoIterator<Item = ClientResult>,
     ) {
         let mut history = self.history();
         let end = history.tick();
-        for (index, result) in in_flight.indexes.iter().zip(result) {
+        for (index, result) in in_flight.indexes.iter().zip(results) {
             if let Some(operation) = history.operations.get_mut(*index) {
                 operation.end = (result != ClientResult::Unknown).then_some(end);
                 operation.result = result;
@@ -143,7 +143,7 @@ impl Recorder {
     ) {
         let mut history = self.history();
         let end = history.clock;
-        history.acknowledged.push(Acknowledged {
+        history.acknowledged.push(AcknowledgedWrite {
             start: in_flight.start,
             end,
             revision,
@@ -155,7 +155,7 @@ impl Recorder {
     pub fn record_read(&self, in_flight: &InFlightOps, revision: Revision) {
         let mut history = self.history();
         let end = history.clock;
-        history.reads.push(ReadAt {
+        history.reads.push(StoreRead {
             start: in_flight.start,
             end,
             revision,

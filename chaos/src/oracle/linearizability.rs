@@ -52,7 +52,7 @@ pub fn check(operations: &[Operation]) -> Result<CheckResult, String> {
     }
     let mut result = CheckResult::default();
     for (key, operations) in keys {
-        let steps = steps(&operations);
+        let steps = to_steps(&operations);
         match search(&steps) {
             Some(true) => {
                 result.keys += 1;
@@ -78,7 +78,7 @@ pub fn check(operations: &[Operation]) -> Result<CheckResult, String> {
 ///
 /// An unknown write whose value was observed must have happened before that observation. An unknown
 /// write that no operation could have observed is dropped.
-fn steps(operations: &[&Operation]) -> Vec<Step> {
+fn to_steps(operations: &[&Operation]) -> Vec<Step> {
     let mut value_ids: BTreeMap<&str, usize> = BTreeMap::new();
     for operation in operations {
         if let ClientOp::Put(value) | ClientOp::Swap { value, .. } = &operation.action {
@@ -132,8 +132,8 @@ fn steps(operations: &[&Operation]) -> Vec<Step> {
             && value != 0
         {
             match first_seen.get(&value) {
-                Some(seen) => {
-                    end = *seen;
+                Some(observed_at) => {
+                    end = *observed_at;
                     optional = false;
                 }
                 None if operation.start > last_conflict => return None,
@@ -155,7 +155,7 @@ fn steps(operations: &[&Operation]) -> Vec<Step> {
     steps
 }
 
-/// Search state `(from, placed, value)`: all steps before `from` and those in `placed` are
+/// Search state `(from, linearized, value)`: all steps before `from` and those in `linearized` are
 /// linearized, and the register has `value`.
 type Configuration = (usize, BTreeSet<usize>, usize);
 
@@ -163,8 +163,8 @@ type Configuration = (usize, BTreeSet<usize>, usize);
 fn search(steps: &[Step]) -> Option<bool> {
     let mut visited: HashSet<Configuration> = HashSet::new();
     let mut stack: Vec<Configuration> = vec![(0, BTreeSet::new(), 0)];
-    while let Some((from, placed, value)) = stack.pop() {
-        let is_remaining = |index: &usize| !placed.contains(index);
+    while let Some((from, linearized, value)) = stack.pop() {
+        let is_remaining = |index: &usize| !linearized.contains(index);
         // The earliest end of a required step. No step that starts later can come next.
         let bound = (from..steps.len())
             .filter(is_remaining)
@@ -182,7 +182,7 @@ fn search(steps: &[Step]) -> Option<bool> {
             let Some(next) = apply(step.op, value) else {
                 continue;
             };
-            let configuration = linearize(from, &placed, index, next);
+            let configuration = linearize(from, &linearized, index, next);
             if visited.insert(configuration.clone()) {
                 stack.push(configuration);
             }
@@ -194,14 +194,19 @@ fn search(steps: &[Step]) -> Option<bool> {
     Some(false)
 }
 
-fn linearize(from: usize, placed: &BTreeSet<usize>, index: usize, value: usize) -> Configuration {
-    let mut placed = placed.clone();
-    placed.insert(index);
+fn linearize(
+    from: usize,
+    linearized: &BTreeSet<usize>,
+    index: usize,
+    value: usize,
+) -> Configuration {
+    let mut linearized = linearized.clone();
+    linearized.insert(index);
     let mut from = from;
-    while placed.remove(&from) {
+    while linearized.remove(&from) {
         from += 1;
     }
-    (from, placed, value)
+    (from, linearized, value)
 }
 
 /// Returns the register's value after a step, or `None` if the step is not possible with the
@@ -211,6 +216,6 @@ fn apply(op: RegisterOp, value: usize) -> Option<usize> {
         RegisterOp::Write(new) => Some(new),
         RegisterOp::Swap(expected, new) => (expected == value).then_some(new),
         RegisterOp::FailedSwap(expected) => (expected != value).then_some(value),
-        RegisterOp::Read(seen) => (seen == value).then_some(value),
+        RegisterOp::Read(observed) => (observed == value).then_some(value),
     }
 }

@@ -24,18 +24,18 @@ pub fn check(history: &History, batches: &ObservedBatches) -> Result<(), String>
 fn check_order(history: &History) -> Result<(), String> {
     // Collect the end time and revision of each operation, then compute the highest revision seen
     // up to each time.
-    let mut seen: Vec<(u64, Revision)> = Vec::new();
-    seen.extend(
+    let mut observations: Vec<(u64, Revision)> = Vec::new();
+    observations.extend(
         history
             .acknowledged
             .iter()
             .map(|write| (write.end, write.revision)),
     );
-    seen.extend(history.reads.iter().map(|read| (read.end, read.revision)));
-    seen.sort_unstable();
+    observations.extend(history.reads.iter().map(|read| (read.end, read.revision)));
+    observations.sort_unstable();
     let mut max_by_time: BTreeMap<u64, Revision> = BTreeMap::new();
     let mut max_so_far = Revision::ZERO;
-    for (end, revision) in seen {
+    for (end, revision) in observations {
         max_so_far = max_so_far.max(revision);
         max_by_time.insert(end, max_so_far);
     }

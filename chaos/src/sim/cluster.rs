@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use torii_store::sim::simulated::{LogPosition, MachineImage, NodeProbe, RaftTrigger, SimMachine};
+use torii_store::sim::simulated::{HostImage, LogPosition, NodeProbe, RaftTrigger, SimHost};
 use torii_store::{Member, Store, View};
 
 use crate::invariants::{DurableState, NodeView};
@@ -25,7 +25,7 @@ pub struct SimNode {
     /// Identity of the node. Its name is also its turmoil hostname.
     pub member: Member,
     /// Disks and clock of the node.
-    pub machine: SimMachine,
+    pub machine: SimHost,
     /// Handle to the node's process.
     pub handle: SimNodeHandle,
     /// Whether the process is running.
@@ -116,7 +116,7 @@ impl SimCluster {
         let nodes: Vec<SimNode> = (1_u64..)
             .zip(all_members)
             .map(|(number, member)| SimNode {
-                machine: SimMachine::new(seed.wrapping_mul(31).wrapping_add(number)),
+                machine: SimHost::new(seed.wrapping_mul(31).wrapping_add(number)),
                 handle: SimNodeHandle::new(member.name.clone()),
                 member,
                 up: true,
@@ -184,8 +184,8 @@ impl SimCluster {
     }
 
     /// Kills a node's process and discards its unsynced disk writes.
-    pub fn crash(&mut self, number: usize) {
-        let Some(node) = self.nodes.get_mut(number).filter(|node| node.up) else {
+    pub fn crash(&mut self, node_index: usize) {
+        let Some(node) = self.nodes.get_mut(node_index).filter(|node| node.up) else {
             return;
         };
         node.up = false;
@@ -199,14 +199,14 @@ impl SimCluster {
         self.sim.crash(name.as_str());
         let lost = self
             .nodes
-            .get(number)
+            .get(node_index)
             .map_or(0, |node| node.machine.crash());
         self.log(format_args!("{name} crashed, {lost} unsynced changes lost"));
     }
 
     /// Restarts a node's process if it is down.
-    pub fn restart(&mut self, number: usize) {
-        let Some(node) = self.nodes.get_mut(number).filter(|node| !node.up) else {
+    pub fn restart(&mut self, node_index: usize) {
+        let Some(node) = self.nodes.get_mut(node_index).filter(|node| !node.up) else {
             return;
         };
         node.up = true;
@@ -245,9 +245,9 @@ impl SimCluster {
     }
 
     /// Restores a node's disks from an old image and restarts the node.
-    pub fn restore_disks(&mut self, number: usize, image: &MachineImage) {
-        self.crash(number);
-        let Some(node) = self.nodes.get_mut(number) else {
+    pub fn restore_disks(&mut self, node_index: usize, image: &HostImage) {
+        self.crash(node_index);
+        let Some(node) = self.nodes.get_mut(node_index) else {
             return;
         };
         node.machine.restore(image);
@@ -255,7 +255,7 @@ impl SimCluster {
         node.disk_restores += 1;
         let name = node.member.name.clone();
         self.log(format_args!("{name} restored from an old disk image"));
-        self.restart(number);
+        self.restart(node_index);
     }
 
     /// Returns whether any restored node has yet to finish its rollback check.
@@ -269,12 +269,12 @@ impl SimCluster {
     /// Crashes a node and corrupts data on its disk. Returns whether anything was corrupted.
     ///
     /// Does nothing unless all voters have intact disks, because a majority must keep its data.
-    pub fn corrupt_disk(&mut self, number: usize) -> bool {
+    pub fn corrupt_disk(&mut self, node_index: usize) -> bool {
         if self.healthy_voters().is_none() {
             return false;
         }
-        self.crash(number);
-        let Some(node) = self.nodes.get_mut(number) else {
+        self.crash(node_index);
+        let Some(node) = self.nodes.get_mut(node_index) else {
             return false;
         };
         node.disk_corrupted = node.machine.corrupt_record();
@@ -283,8 +283,8 @@ impl SimCluster {
 
     /// Wipes a node's disk and gives it a new ID, so that it restarts as a new node that waits to
     /// be added.
-    pub fn replace(&mut self, number: usize) {
-        let Some(node) = self.nodes.get_mut(number) else {
+    pub fn replace(&mut self, node_index: usize) {
+        let Some(node) = self.nodes.get_mut(node_index) else {
             return;
         };
         node.machine.wipe();
@@ -306,22 +306,22 @@ impl SimCluster {
     }
 
     /// Returns whether a node stopped because its data is corrupt or was rolled back.
-    pub fn has_unusable_disk(&self, number: usize) -> bool {
+    pub fn has_unusable_disk(&self, node_index: usize) -> bool {
         self.nodes
-            .get(number)
+            .get(node_index)
             .is_some_and(|node| node.handle.state().unusable_disk)
     }
 
     /// Triggers a Raft action on a node.
-    pub fn trigger(&self, number: usize, trigger: RaftTrigger) {
-        if let Some(node) = self.nodes.get(number) {
+    pub fn trigger(&self, node_index: usize, trigger: RaftTrigger) {
+        if let Some(node) = self.nodes.get(node_index) {
             node.handle.send_command(DriverCommand::Trigger(trigger));
         }
     }
 
     /// Makes the current leader transfer leadership to a node.
-    pub fn transfer_leader(&self, number: usize) {
-        let Some(target) = self.nodes.get(number) else {
+    pub fn transfer_leader(&self, node_index: usize) {
+        let Some(target) = self.nodes.get(node_index) else {
             return;
         };
         for node in &self.nodes {
@@ -384,7 +384,9 @@ impl SimCluster {
     pub fn exited(&self) -> Vec<(usize, String)> {
         let exited = self.nodes.iter().enumerate().filter(|(_, node)| node.up);
         exited
-            .filter_map(|(number, node)| Some((number, node.handle.state().exit_reason.clone()?)))
+            .filter_map(|(node_index, node)| {
+                Some((node_index, node.handle.state().exit_reason.clone()?))
+            })
             .collect()
     }
 

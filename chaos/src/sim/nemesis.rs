@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
-use torii_store::sim::simulated::{MachineImage, RaftTrigger, SimMachine};
+use torii_store::sim::simulated::{HostImage, RaftTrigger, SimHost};
 
 use crate::sim::cluster::SimCluster;
 use crate::sim::run::MAX_NODES;
@@ -34,20 +34,20 @@ enum Recovery {
 /// A saved image of a node's disks.
 #[derive(Debug)]
 struct SavedImage {
-    number: usize,
+    node_index: usize,
     /// ID of the node when the image was taken.
     id: u64,
     /// IDs of the voters when the image was taken.
     voters: Vec<u64>,
-    image: MachineImage,
+    image: HostImage,
 }
 
 /// Injects random faults and schedules their recovery.
 #[derive(Debug)]
 pub struct Nemesis {
     rng: SmallRng,
-    allowed: Vec<Fault>,
-    next: Duration,
+    enabled_faults: Vec<Fault>,
+    next_injection: Duration,
     /// Next time to reconcile the voters.
     next_reconcile: Duration,
     recoveries: BTreeMap<(Duration, u64), Recovery>,
@@ -63,16 +63,16 @@ impl Nemesis {
     /// hide bugs that a combination of two exposes.
     pub fn new(seed: u64, faults: &[Fault]) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed ^ 0x6e65_6d65);
-        let mut allowed = faults.to_vec();
-        allowed.shuffle(&mut rng);
-        let max = allowed.len();
+        let mut enabled_faults = faults.to_vec();
+        enabled_faults.shuffle(&mut rng);
+        let max = enabled_faults.len();
         if max > 3 {
-            allowed.truncate(rng.random_range(3..=max));
+            enabled_faults.truncate(rng.random_range(3..=max));
         }
         Self {
             rng,
-            allowed,
-            next: Duration::from_millis(700),
+            enabled_faults,
+            next_injection: Duration::from_millis(700),
             next_reconcile: Duration::ZERO,
             recoveries: BTreeMap::new(),
             sequence: 0,
@@ -81,7 +81,8 @@ impl Nemesis {
         }
     }
 
-    /// Runs the recoveries and injects the fault that are due at the current simulated time.
+    /// Runs the recoveries that are due at the current simulated time, then injects a fault if one
+    /// is due.
     pub fn tick(&mut self, cluster: &mut SimCluster) {
         let now = cluster.elapsed();
         while let Some(entry) = self.recoveries.first_entry() {
@@ -91,26 +92,26 @@ impl Nemesis {
             let recovery = entry.remove();
             recover(cluster, &recovery);
         }
-        for number in self.reap_exited(cluster) {
-            self.schedule(cluster, 50..800, Recovery::Restart(number));
+        for node_index in self.reap_exited(cluster) {
+            self.schedule(cluster, 50..800, Recovery::Restart(node_index));
         }
         if cluster.rollback_check_pending() {
             return;
         }
         self.reconcile_voters(cluster);
-        if now < self.next {
+        if now < self.next_injection {
             return;
         }
         if self.is_enabled(Fault::StaleDisk) {
             self.save_image(cluster);
         }
-        self.next = now + Duration::from_millis(self.rng.random_range(20..700));
+        self.next_injection = now + Duration::from_millis(self.rng.random_range(20..700));
         // Favor membership changes if the cluster can grow to seven, or the run would end before it
         // gets there.
-        let grows = cluster.nodes.len() == MAX_NODES && self.rng.random_bool(0.3);
-        let fault = match grows {
+        let force_churn = cluster.nodes.len() == MAX_NODES && self.rng.random_bool(0.3);
+        let fault = match force_churn {
             true => Some(Fault::Churn),
-            false => self.allowed.choose(&mut self.rng).copied(),
+            false => self.enabled_faults.choose(&mut self.rng).copied(),
         };
         if let Some(fault) = fault
             && self.inject(cluster, fault)
@@ -121,17 +122,17 @@ impl Nemesis {
 
     /// Returns whether `fault` is enabled in this run.
     pub fn is_enabled(&self, fault: Fault) -> bool {
-        self.allowed.contains(&fault)
+        self.enabled_faults.contains(&fault)
     }
 
     /// Cleans up processes that stopped on their own and returns their indexes. A stop that no disk
     /// fault explains is a violation.
     fn reap_exited(&mut self, cluster: &mut SimCluster) -> Vec<usize> {
         let exited = cluster.exited();
-        for (number, reason) in &exited {
-            cluster.log(format_args!("process {number} exited: {reason}"));
-            let unusable_disk = cluster.has_unusable_disk(*number);
-            let Some(node) = cluster.nodes.get(*number) else {
+        for (node_index, reason) in &exited {
+            cluster.log(format_args!("process {node_index} exited: {reason}"));
+            let unusable_disk = cluster.has_unusable_disk(*node_index);
+            let Some(node) = cluster.nodes.get(*node_index) else {
                 continue;
             };
             let expected = if unusable_disk {
@@ -145,12 +146,15 @@ impl Nemesis {
                     node.handle.name
                 ));
             }
-            cluster.crash(*number);
+            cluster.crash(*node_index);
             if unusable_disk {
-                cluster.replace(*number);
+                cluster.replace(*node_index);
             }
         }
-        exited.into_iter().map(|(number, _)| number).collect()
+        exited
+            .into_iter()
+            .map(|(node_index, _)| node_index)
+            .collect()
     }
 
     fn reconcile_voters(&mut self, cluster: &SimCluster) {
@@ -162,15 +166,17 @@ impl Nemesis {
 
     /// Saves a disk image of a random node.
     fn save_image(&mut self, cluster: &SimCluster) {
-        let number = self.random_node(cluster);
-        if let (Some(node), Some(voters)) = (cluster.nodes.get(number), cluster.healthy_voters()) {
+        let node_index = self.random_node(cluster);
+        if let (Some(node), Some(voters)) =
+            (cluster.nodes.get(node_index), cluster.healthy_voters())
+        {
             self.images.push_back(SavedImage {
-                number,
+                node_index,
                 id: node.member.id,
                 voters,
                 // An empty disk is the oldest possible image.
                 image: if self.rng.random_bool(0.1) {
-                    SimMachine::new(0).image()
+                    SimHost::new(0).image()
                 } else {
                     node.machine.image()
                 },
@@ -188,7 +194,7 @@ impl Nemesis {
             return false;
         };
         let is_compatible = |saved: &SavedImage| {
-            let node = cluster.nodes.get(saved.number);
+            let node = cluster.nodes.get(saved.node_index);
             saved.voters == voters && node.is_some_and(|node| node.member.id == saved.id)
         };
         let candidates: Vec<usize> = (0..self.images.len())
@@ -200,9 +206,9 @@ impl Nemesis {
         };
         self.recover_all(cluster);
         self.reap_exited(cluster);
-        cluster.restore_disks(saved.number, &saved.image);
-        for number in 0..cluster.nodes.len() {
-            cluster.restart(number);
+        cluster.restore_disks(saved.node_index, &saved.image);
+        for node_index in 0..cluster.nodes.len() {
+            cluster.restart(node_index);
         }
         true
     }
@@ -220,12 +226,12 @@ impl Nemesis {
         for recovery in recoveries.values() {
             recover(cluster, recovery);
         }
-        for number in 0..cluster.nodes.len() {
-            recover(cluster, &Recovery::FastDisk(number));
-            recover(cluster, &Recovery::FreeSpace(number));
-            for other in 0..number {
-                recover(cluster, &Recovery::Release(number, other));
-                recover(cluster, &Recovery::Repair(number, other));
+        for node_index in 0..cluster.nodes.len() {
+            recover(cluster, &Recovery::FastDisk(node_index));
+            recover(cluster, &Recovery::FreeSpace(node_index));
+            for other in 0..node_index {
+                recover(cluster, &Recovery::Release(node_index, other));
+                recover(cluster, &Recovery::Repair(node_index, other));
             }
         }
         recover(cluster, &Recovery::Packets);
@@ -235,8 +241,8 @@ impl Nemesis {
     /// Restarts every process that is down or has stopped on its own.
     pub fn restart_all(&mut self, cluster: &mut SimCluster) {
         self.reap_exited(cluster);
-        for number in 0..cluster.nodes.len() {
-            cluster.restart(number);
+        for node_index in 0..cluster.nodes.len() {
+            cluster.restart(node_index);
         }
         self.reconcile_voters(cluster);
     }
@@ -283,8 +289,8 @@ impl Nemesis {
                 }
             }
             Fault::Link => {
-                let (first, other) = self.random_pair(cluster);
-                self.partition(cluster, first, other);
+                let (first, second) = self.random_pair(cluster);
+                self.partition(cluster, first, second);
             }
             Fault::OneWay => {
                 let (from, to) = self.random_pair(cluster);
@@ -329,60 +335,63 @@ impl Nemesis {
                 self.schedule(cluster, 200..2500, Recovery::Packets);
             }
             Fault::Crash => {
-                let number = self.random_node(cluster);
-                cluster.crash(number);
-                self.schedule(cluster, 1..1500, Recovery::Restart(number));
+                let node_index = self.random_node(cluster);
+                cluster.crash(node_index);
+                self.schedule(cluster, 1..1500, Recovery::Restart(node_index));
             }
             Fault::PowerLoss => {
-                for number in 0..cluster.nodes.len() {
-                    cluster.crash(number);
-                    self.schedule(cluster, 1..1000, Recovery::Restart(number));
+                for node_index in 0..cluster.nodes.len() {
+                    cluster.crash(node_index);
+                    self.schedule(cluster, 1..1000, Recovery::Restart(node_index));
                 }
             }
             Fault::SlowDisk => {
-                let number = self.random_node(cluster);
+                let node_index = self.random_node(cluster);
                 let latency = Duration::from_millis(self.rng.random_range(5..300));
-                let (name, node) = (node_name(cluster, number), cluster.nodes.get(number));
+                let (name, node) = (
+                    node_name(cluster, node_index),
+                    cluster.nodes.get(node_index),
+                );
                 node.inspect(|node| node.machine.set_sync_latency(latency));
                 cluster.log(format_args!("disk latency of {name} is up to {latency:?}"));
-                self.schedule(cluster, 200..3000, Recovery::FastDisk(number));
+                self.schedule(cluster, 200..3000, Recovery::FastDisk(node_index));
             }
             Fault::FailedSync => {
-                let number = self.random_node(cluster);
-                if let Some(node) = cluster.nodes.get_mut(number) {
+                let node_index = self.random_node(cluster);
+                if let Some(node) = cluster.nodes.get_mut(node_index) {
                     node.machine.fail_next_sync();
                     node.disk_fault_injected = true;
                 }
             }
             Fault::FullDisk => {
-                let number = self.random_node(cluster);
+                let node_index = self.random_node(cluster);
                 // As long as reserved space is left, no process may stop.
                 let completely_full = self.rng.random_bool(0.3);
-                if let Some(node) = cluster.nodes.get_mut(number) {
+                if let Some(node) = cluster.nodes.get_mut(node_index) {
                     node.machine.set_low_space(true);
                     node.machine.set_full(completely_full);
                     node.disk_fault_injected |= completely_full;
                 }
-                self.schedule(cluster, 100..1500, Recovery::FreeSpace(number));
+                self.schedule(cluster, 100..1500, Recovery::FreeSpace(node_index));
             }
             Fault::ClockJump => {
-                let number = self.random_node(cluster);
+                let node_index = self.random_node(cluster);
                 let jump = SignedDuration::from_secs(self.rng.random_range(-100_000..100_000));
-                if let Some(node) = cluster.nodes.get_mut(number) {
+                if let Some(node) = cluster.nodes.get_mut(node_index) {
                     node.clock_offset += jump;
                 }
             }
             Fault::Election => {
-                let number = self.random_node(cluster);
-                cluster.trigger(number, RaftTrigger::Elect);
+                let node_index = self.random_node(cluster);
+                cluster.trigger(node_index, RaftTrigger::Elect);
             }
             Fault::TransferLeader => {
-                let number = self.random_node(cluster);
-                cluster.transfer_leader(number);
+                let node_index = self.random_node(cluster);
+                cluster.transfer_leader(node_index);
             }
             Fault::Snapshot => {
-                let number = self.random_node(cluster);
-                cluster.trigger(number, RaftTrigger::Snapshot);
+                let node_index = self.random_node(cluster);
+                cluster.trigger(node_index, RaftTrigger::Snapshot);
             }
             Fault::Churn => {
                 let ids: Vec<u64> = cluster.nodes.iter().map(|node| node.member.id).collect();
@@ -394,16 +403,16 @@ impl Nemesis {
                 cluster.log(format_args!("desired voters: {:?}", cluster.voters));
             }
             Fault::BitRot => {
-                let number = self.random_node(cluster);
-                self.schedule(cluster, 1..1000, Recovery::Restart(number));
-                return cluster.corrupt_disk(number);
+                let node_index = self.random_node(cluster);
+                self.schedule(cluster, 1..1000, Recovery::Restart(node_index));
+                return cluster.corrupt_disk(node_index);
             }
             Fault::StaleDisk => return self.restore_image(cluster),
             Fault::Purge => {
-                let number = self.random_node(cluster);
-                let probe = cluster.nodes.get(number).and_then(|node| node.probe());
+                let node_index = self.random_node(cluster);
+                let probe = cluster.nodes.get(node_index).and_then(|node| node.probe());
                 if let Some(snapshot) = probe.and_then(|probe| probe.snapshot) {
-                    cluster.trigger(number, RaftTrigger::Purge(snapshot.index));
+                    cluster.trigger(node_index, RaftTrigger::Purge(snapshot.index));
                 }
             }
         }
@@ -417,41 +426,41 @@ impl Nemesis {
         self.schedule(cluster, 100..2500, Recovery::Repair(from, to));
     }
 
-    fn partition(&mut self, cluster: &mut SimCluster, first: usize, other: usize) {
-        let (a, b) = (node_name(cluster, first), node_name(cluster, other));
+    fn partition(&mut self, cluster: &mut SimCluster, first: usize, second: usize) {
+        let (a, b) = (node_name(cluster, first), node_name(cluster, second));
         cluster.log(format_args!("partition between {a} and {b}"));
         cluster.sim().partition(a.as_str(), b.as_str());
-        self.schedule(cluster, 100..2500, Recovery::Repair(first, other));
+        self.schedule(cluster, 100..2500, Recovery::Repair(first, second));
     }
 }
 
-fn node_name(cluster: &SimCluster, number: usize) -> String {
-    let node = cluster.nodes.get(number);
+fn node_name(cluster: &SimCluster, node_index: usize) -> String {
+    let node = cluster.nodes.get(node_index);
     node.map(|node| node.member.name.clone())
         .unwrap_or_default()
 }
 
 fn recover(cluster: &mut SimCluster, recovery: &Recovery) {
     match *recovery {
-        Recovery::Repair(first, other) => {
-            let (a, b) = (node_name(cluster, first), node_name(cluster, other));
+        Recovery::Repair(first, second) => {
+            let (a, b) = (node_name(cluster, first), node_name(cluster, second));
             cluster.sim().repair(a.as_str(), b.as_str());
         }
-        Recovery::Release(first, other) => {
-            let (a, b) = (node_name(cluster, first), node_name(cluster, other));
+        Recovery::Release(first, second) => {
+            let (a, b) = (node_name(cluster, first), node_name(cluster, second));
             cluster.sim().release(a.as_str(), b.as_str());
         }
         Recovery::Delay => cluster
             .sim()
             .set_max_message_latency(Duration::from_millis(6)),
         Recovery::Packets => cluster.packet_faults.set(0.0, 0.0),
-        Recovery::Restart(number) => cluster.restart(number),
-        Recovery::FastDisk(number) => {
-            let node = cluster.nodes.get(number);
+        Recovery::Restart(node_index) => cluster.restart(node_index),
+        Recovery::FastDisk(node_index) => {
+            let node = cluster.nodes.get(node_index);
             node.inspect(|node| node.machine.set_sync_latency(Duration::from_millis(2)));
         }
-        Recovery::FreeSpace(number) => {
-            let node = cluster.nodes.get(number);
+        Recovery::FreeSpace(node_index) => {
+            let node = cluster.nodes.get(node_index);
             node.inspect(|node| {
                 node.machine.set_low_space(false);
                 node.machine.set_full(false);

@@ -84,8 +84,8 @@ type ResponseSender = oneshot::Sender<Result<Vec<u8>, RpcError>>;
 
 /// An RPC that is queued for sending.
 struct OutgoingRpc {
-    to: String,
-    target: u64,
+    peer_name: String,
+    peer_id: u64,
     call: PeerRpc,
     response: ResponseSender,
 }
@@ -141,8 +141,8 @@ impl Messages for Mailbox {
         let (sender, response) = oneshot::channel();
         let name = peer.name.clone();
         let request = OutgoingRpc {
-            to: name.clone(),
-            target: peer.id,
+            peer_name: name.clone(),
+            peer_id: peer.id,
             call,
             response: sender,
         };
@@ -172,7 +172,7 @@ impl MessageDispatcher {
             tokio::select! {
                 biased;
                 request = self.requests.recv() => {
-                    let Some(OutgoingRpc { to, target, call, response }) = request else { return };
+                    let Some(OutgoingRpc { peer_name: to, peer_id: target, call, response }) = request else { return };
                     pending.retain(|_, (_, response)| !response.is_closed());
                     // Never duplicate a forwarded write. It would be applied twice, and the real
                     // transport does not duplicate requests.

@@ -84,7 +84,7 @@ pub fn max_write_gap(seed: u64, kind: PartitionKind) -> Result<Duration, String>
     let mut cluster = SimCluster::start(seed, 3, 0, 2, Trace::new(false));
     let leader = wait_for_leader(&mut cluster)?;
     let (links, available) = kind.links(leader, (leader + 1) % 3, (leader + 2) % 3);
-    let name = |number: usize| format!("n{}", number + 1);
+    let name = |node_index: usize| format!("n{}", node_index + 1);
     for (from, to) in &links {
         cluster.sim().partition_oneway(name(*from), name(*to));
     }
@@ -95,7 +95,7 @@ pub fn max_write_gap(seed: u64, kind: PartitionKind) -> Result<Duration, String>
         cluster.sim().repair_oneway(name(*from), name(*to));
     }
     gaps.run_until(&mut cluster, heal_at + PARTITION_DURATION)?;
-    Ok(gaps.max)
+    Ok(gaps.max_gap)
 }
 
 /// Returns the longest time without an acknowledged write after one follower restarts while the
@@ -108,13 +108,13 @@ pub fn max_write_gap_after_restart(seed: u64) -> Result<Duration, String> {
     let leader = wait_for_leader(&mut cluster)?;
     let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.crash(second);
-    let down = cluster.elapsed() + PARTITION_DURATION;
-    WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, down)?;
+    let restart_at = cluster.elapsed() + PARTITION_DURATION;
+    WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, restart_at)?;
     cluster.crash(first);
     cluster.restart(first);
     let mut gaps = WriteGaps::new(&cluster, vec![leader, first]);
-    gaps.run_until(&mut cluster, down + PARTITION_DURATION)?;
-    Ok(gaps.max)
+    gaps.run_until(&mut cluster, restart_at + PARTITION_DURATION)?;
+    Ok(gaps.max_gap)
 }
 
 /// Counts leader changes while one follower repeatedly goes down for a short time, with no other
@@ -126,7 +126,7 @@ pub fn count_leader_changes(seed: u64) -> Result<u64, String> {
     let mut cluster = SimCluster::start(seed, 3, 0, 2, Trace::new(false));
     let leader = wait_for_leader(&mut cluster)?;
     let follower = (leader + 1) % 3;
-    let before = term(&cluster);
+    let before = highest_term(&cluster);
     for round in 0..10 {
         let until =
             |cluster: &SimCluster, millis| cluster.elapsed() + Duration::from_millis(millis);
@@ -134,13 +134,13 @@ pub fn count_leader_changes(seed: u64) -> Result<u64, String> {
         let restart_at = until(&cluster, 800 + 50 * round);
         WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, restart_at)?;
         cluster.restart(follower);
-        let settled = until(&cluster, 1500);
-        WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, settled)?;
+        let settled_at = until(&cluster, 1500);
+        WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, settled_at)?;
     }
-    Ok(term(&cluster) - before)
+    Ok(highest_term(&cluster) - before)
 }
 
-fn term(cluster: &SimCluster) -> u64 {
+fn highest_term(cluster: &SimCluster) -> u64 {
     let probes = cluster.nodes.iter().filter_map(SimNode::probe);
     probes.map(|probe| probe.term).max().unwrap_or(0)
 }
@@ -172,15 +172,18 @@ fn wait_for_leader(cluster: &mut SimCluster) -> Result<usize, String> {
 struct WriteGaps {
     /// Node index, acknowledged writes so far, and time of the last one.
     nodes: Vec<(usize, u64, Duration)>,
-    max: Duration,
+    max_gap: Duration,
 }
 
 impl WriteGaps {
     fn new(cluster: &SimCluster, nodes: Vec<usize>) -> Self {
         let now = cluster.elapsed();
         Self {
-            nodes: nodes.into_iter().map(|number| (number, 0, now)).collect(),
-            max: Duration::ZERO,
+            nodes: nodes
+                .into_iter()
+                .map(|node_index| (node_index, 0, now))
+                .collect(),
+            max_gap: Duration::ZERO,
         }
     }
 
@@ -188,10 +191,10 @@ impl WriteGaps {
         while cluster.elapsed() < end {
             cluster.step()?;
             let now = cluster.elapsed();
-            for (number, last_writes, since) in &mut self.nodes {
-                let node = cluster.nodes.get(*number);
+            for (node_index, last_writes, since) in &mut self.nodes {
+                let node = cluster.nodes.get(*node_index);
                 let writes = node.map_or(0, |node| node.handle.acknowledged_writes());
-                self.max = self.max.max(now - *since);
+                self.max_gap = self.max_gap.max(now - *since);
                 if writes != *last_writes {
                     (*last_writes, *since) = (writes, now);
                 }

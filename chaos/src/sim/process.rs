@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use torii_store::sim::simulated::{RaftTrigger, SimMachine};
+use torii_store::sim::simulated::{RaftTrigger, SimHost};
 use torii_store::{
     Error, Member, OpenError, PeerTransport, RaftTimeouts, Store, StoreConfig, StoreKeys,
 };
@@ -127,19 +127,19 @@ pub(super) struct SharedRunState {
 
 /// Returns a configuration with frequent small snapshots, small chunks and a short watch history.
 /// Half of the nodes use one log entry per command, so that several entries are in flight.
-fn config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
+fn store_config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
     let mut config = StoreConfig::replicated(
         member,
         members,
         "/simulated",
         StoreKeys::from_secret([7; 32]),
     );
-    config.ring = 8;
+    config.history_max_batches = 8;
     if (seed ^ member.id).count_ones().is_multiple_of(2) {
         config.max_commands_per_entry = 1;
     }
-    config.snapshot_every = 25;
-    config.snapshot_keep = 5;
+    config.snapshot_interval_entries = 25;
+    config.snapshot_retained_entries = 5;
     config.snapshot_chunk_bytes = 300;
     config.request_timeout = Duration::from_secs(2);
     config.consistency_check_interval = Duration::from_millis(700);
@@ -154,7 +154,7 @@ fn config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
 /// Runs one incarnation of a node's process.
 pub(super) async fn run_process(
     shared: SharedRunState,
-    machine: SimMachine,
+    machine: SimHost,
     handle: SimNodeHandle,
 ) -> turmoil::Result {
     let (incarnation, member, join) = {
@@ -164,7 +164,7 @@ pub(super) async fn run_process(
         (state.incarnation, member, state.join)
     };
     let (mailbox, dispatcher) = Mailbox::open(shared.packet_faults.clone(), incarnation).await?;
-    let mut config = config(shared.seed, &member, shared.members.clone());
+    let mut config = store_config(shared.seed, &member, shared.members.clone());
     config.join = join;
     let store =
         match Store::open_simulated(config, PeerTransport::messages(mailbox), &machine).await {
@@ -211,10 +211,10 @@ pub(super) async fn run_process(
     loop {
         tokio::select! {
             biased;
-            end = store.stopped() => {
+            stop_error = store.stopped() => {
                 let mut state = handle.state();
-                state.unusable_disk = matches!(end, Some(Error::Outdated(_)));
-                let reason = end.map_or_else(|| "shut down".into(), |error| error.to_string());
+                state.unusable_disk = matches!(stop_error, Some(Error::Outdated(_)));
+                let reason = stop_error.map_or_else(|| "shut down".into(), |error| error.to_string());
                 state.exit_reason = Some(reason);
                 return Ok(());
             }

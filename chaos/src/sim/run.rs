@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use crate::invariants::{self, BrokenInvariant};
+use crate::invariants::{self, InvariantViolation};
 use crate::oracle::{linearizability, revisions};
 use crate::sim::cluster::SimCluster;
 use crate::sim::nemesis::{FAULTS, Fault, Nemesis};
@@ -64,7 +64,7 @@ pub struct RunOutcome {
     /// Seed of the run.
     pub seed: u64,
     /// The violated invariant, if any.
-    pub violation: Option<BrokenInvariant>,
+    pub violation: Option<InvariantViolation>,
     /// Number of injections of each fault.
     pub faults: BTreeMap<Fault, u64>,
     /// Number of dropped and duplicated datagrams.
@@ -107,17 +107,17 @@ pub fn run(plan: &RunPlan) -> RunOutcome {
     // A panic in a simulated process is also a violation.
     let result = catch_unwind(AssertUnwindSafe(|| {
         let mut simulation = Simulation::new(plan, trace.clone());
-        let checks = simulation.run_phases(plan);
+        let check_result = simulation.run_phases(plan);
         simulation.report(&mut outcome);
-        checks
+        check_result
     }));
     outcome.violation = match result {
-        Ok(checks) => checks.err(),
+        Ok(check_result) => check_result.err(),
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-            Some(BrokenInvariant {
-                rule: "no panics",
+            Some(InvariantViolation {
+                invariant: "no panics",
                 detail: text.unwrap_or_default(),
             })
         }
@@ -130,14 +130,14 @@ pub fn run(plan: &RunPlan) -> RunOutcome {
 struct Simulation {
     cluster: SimCluster,
     nemesis: Nemesis,
-    rules: Vec<Box<dyn invariants::Invariant>>,
+    invariants: Vec<Box<dyn invariants::Invariant>>,
     voter_counts: BTreeSet<usize>,
     steps: u64,
     linearizability: linearizability::CheckResult,
 }
 
-fn violation(rule: &'static str) -> impl FnOnce(String) -> BrokenInvariant {
-    move |detail| BrokenInvariant { rule, detail }
+fn violation(invariant: &'static str) -> impl FnOnce(String) -> InvariantViolation {
+    move |detail| InvariantViolation { invariant, detail }
 }
 
 impl Simulation {
@@ -148,14 +148,14 @@ impl Simulation {
         Self {
             cluster: SimCluster::start(plan.seed, plan.nodes, spare, plan.clients, trace),
             nemesis,
-            rules: invariants::all(),
+            invariants: invariants::all(),
             voter_counts: BTreeSet::new(),
             steps: 0,
             linearizability: linearizability::CheckResult::default(),
         }
     }
 
-    fn run_phases(&mut self, plan: &RunPlan) -> Result<(), BrokenInvariant> {
+    fn run_phases(&mut self, plan: &RunPlan) -> Result<(), InvariantViolation> {
         while self.cluster.elapsed() < plan.fault_duration {
             self.nemesis.tick(&mut self.cluster);
             self.step()?;
@@ -176,7 +176,7 @@ impl Simulation {
         self.check_history()
     }
 
-    fn step(&mut self) -> Result<(), BrokenInvariant> {
+    fn step(&mut self) -> Result<(), InvariantViolation> {
         self.cluster.step().map_err(violation("no process fails"))?;
         self.steps += 1;
         if self.steps.is_multiple_of(CHECK_INTERVAL_MS) {
@@ -186,7 +186,7 @@ impl Simulation {
                     self.cluster.log(format_args!("{:?}", node.probe));
                 }
             }
-            invariants::check(&mut self.rules, &nodes)?;
+            invariants::check(&mut self.invariants, &nodes)?;
             if let Some(detail) = self.cluster.violation() {
                 return Err(violation("clients and watchers see committed state")(
                     detail,
@@ -198,7 +198,7 @@ impl Simulation {
 
     /// Checks that, once the faults end, every node serves requests and all nodes reach the same
     /// state.
-    fn converge(&mut self) -> Result<(), BrokenInvariant> {
+    fn converge(&mut self) -> Result<(), InvariantViolation> {
         let end = self.cluster.elapsed() + CONVERGENCE_TIMEOUT;
         self.cluster.finish();
         while self.cluster.final_states().is_none() {
@@ -222,7 +222,7 @@ impl Simulation {
             .cluster
             .nodes
             .iter()
-            .all(|node| node.handle.replica().seen.0 >= revision)
+            .all(|node| node.handle.replica().revision.0 >= revision)
         {
             if self.cluster.elapsed() > end {
                 return Err(violation("every watcher catches up")(format!(
@@ -240,18 +240,18 @@ impl Simulation {
     fn check_final_writes(
         &self,
         contents: &BTreeMap<String, String>,
-    ) -> Result<(), BrokenInvariant> {
-        let rule = "no acknowledged write is lost";
+    ) -> Result<(), InvariantViolation> {
+        let invariant = "no acknowledged write is lost";
         for node in &self.cluster.nodes {
             let name = format!("last-{}", node.member.name);
             if contents.get(&name) != Some(&node.member.name) {
-                return Err(violation(rule)(format!("{name} is missing")));
+                return Err(violation(invariant)(format!("{name} is missing")));
             }
         }
         Ok(())
     }
 
-    fn check_history(&mut self) -> Result<(), BrokenInvariant> {
+    fn check_history(&mut self) -> Result<(), InvariantViolation> {
         let history = self.cluster.recorder.history().clone();
         revisions::check(&history, &self.cluster.batches)
             .map_err(violation("revisions follow the order of events"))?;

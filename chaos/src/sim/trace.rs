@@ -11,7 +11,7 @@ const MAX_RETAINED_LINES: usize = 400;
 struct Lines {
     hash: u64,
     count: u64,
-    last: VecDeque<String>,
+    retained: VecDeque<String>,
     keep_all: bool,
 }
 
@@ -26,7 +26,7 @@ impl Trace {
         Self(Arc::new(Mutex::new(Lines {
             hash: 0xcbf2_9ce4_8422_2325,
             count: 0,
-            last: VecDeque::new(),
+            retained: VecDeque::new(),
             keep_all,
         })))
     }
@@ -39,10 +39,10 @@ impl Trace {
             lines.hash = (lines.hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
         lines.count += 1;
-        if !lines.keep_all && lines.last.len() == MAX_RETAINED_LINES {
-            lines.last.pop_front();
+        if !lines.keep_all && lines.retained.len() == MAX_RETAINED_LINES {
+            lines.retained.pop_front();
         }
-        lines.last.push_back(line);
+        lines.retained.push_back(line);
     }
 
     /// Returns the FNV-1a hash of all lines and the number of lines.
@@ -55,7 +55,7 @@ impl Trace {
     pub fn text(&self) -> String {
         let lines = self.lines();
         lines
-            .last
+            .retained
             .iter()
             .fold(String::new(), |text, line| text + line + "\n")
     }

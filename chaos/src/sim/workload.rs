@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use torii_resource::{ResourceKey, Revision};
 use torii_store::{Change, Committed, Error, IdempotencyKey, KeyPrecondition, Op, Proposal, Store};
 
-use crate::oracle::feed::{ObservedBatches, contents};
+use crate::oracle::feed::{ObservedBatches, view_contents};
 use crate::oracle::history::{ClientOp, ClientResult, Recorder};
 use crate::sim::process::SimNodeHandle;
 use crate::sim::trace::Trace;
@@ -48,11 +48,11 @@ pub struct SimClient {
     /// The run's trace.
     pub trace: Trace,
     rng: SmallRng,
-    written: u64,
+    value_counter: u64,
     /// Last known value of each key, with the revision that wrote it.
     cache: BTreeMap<String, (Option<String>, Revision)>,
     /// Newest revision that the client has seen from this node.
-    newest: Revision,
+    newest_revision: Revision,
 }
 
 impl SimClient {
@@ -70,9 +70,9 @@ impl SimClient {
             handle,
             trace,
             rng: SmallRng::seed_from_u64(seed),
-            written: 0,
+            value_counter: 0,
             cache: BTreeMap::new(),
-            newest: Revision::ZERO,
+            newest_revision: Revision::ZERO,
         }
     }
 
@@ -97,8 +97,8 @@ impl SimClient {
     }
 
     fn next_value(&mut self) -> String {
-        self.written += 1;
-        format!("{}.{}", self.name, self.written)
+        self.value_counter += 1;
+        format!("{}.{}", self.name, self.value_counter)
     }
 
     async fn read(&mut self, store: &Store) {
@@ -119,7 +119,7 @@ impl SimClient {
                     .complete(&in_flight, [ClientResult::Value(value.clone())]);
                 self.recorder.record_read(&in_flight, view.revision());
                 self.cache.insert(key, (value, modified));
-                self.newest = self.newest.max(view.revision());
+                self.newest_revision = self.newest_revision.max(view.revision());
             }
             Err(error) => {
                 self.log(format_args!("failed to read {key}: {error}"));
@@ -214,7 +214,7 @@ impl SimClient {
                 }
                 self.recorder
                     .acknowledge(&in_flight, committed.revision, changes);
-                self.newest = self.newest.max(committed.revision);
+                self.newest_revision = self.newest_revision.max(committed.revision);
                 self.handle.record_acknowledged_write();
             }
             Err(_) => {
@@ -231,8 +231,8 @@ impl SimClient {
         if self.rng.random_bool(0.5) {
             return store.propose(proposal).await;
         }
-        self.written += 1;
-        let key = format!("{}.{}", self.name, self.written);
+        self.value_counter += 1;
+        let key = format!("{}.{}", self.name, self.value_counter);
         // Each key is used for only one request, so it needs no request digest.
         let idempotency_key = IdempotencyKey::new(&key, &[])?;
         let mut attempts = 0;
@@ -257,13 +257,13 @@ impl SimClient {
     /// or acknowledged.
     fn check_monotonic_read(&mut self, store: &Store) {
         let revision = store.view().revision();
-        if revision < self.newest {
+        if revision < self.newest_revision {
             self.handle.report_violation(format!(
                 "{} saw revision {} and then {revision}",
-                self.name, self.newest
+                self.name, self.newest_revision
             ));
         }
-        self.newest = revision;
+        self.newest_revision = revision;
     }
 
     fn log(&self, message: std::fmt::Arguments<'_>) {
@@ -273,12 +273,12 @@ impl SimClient {
 
 /// Watches a node's store, resuming from the revision reached before the last restart.
 pub async fn watch(store: Store, handle: SimNodeHandle, batches: ObservedBatches) {
-    let mut watch = store.watch(handle.replica().seen);
+    let mut watch = store.watch(handle.replica().revision);
     while let Some(event) = watch.next().await {
         let view = store.view();
         let mut replica = handle.replica();
         // A retained historical view must match the watcher's replica at that revision.
-        if let Ok(past) = store.view_at(replica.seen) {
+        if let Ok(past) = store.view_at(replica.revision) {
             batches.compare(&handle.name, &replica, &past);
         }
         batches.observe(&handle.name, &mut replica, &event);
@@ -304,7 +304,7 @@ pub async fn finish(
     let keys: Vec<String> = (0..KEY_COUNT).map(|number| format!("k{number}")).collect();
     let in_flight = recorder.invoke(keys.iter().map(|key| (key.clone(), ClientOp::Read)));
     let view = store.linearizable().await?;
-    let contents = contents(&view);
+    let contents = view_contents(&view);
     recorder.complete(
         &in_flight,
         keys.iter()

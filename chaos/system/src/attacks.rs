@@ -108,21 +108,21 @@ pub const ATTACKS: &[Attack] = &[
 /// Connections and requests that an attacker holds open. The attacker never closes them.
 #[derive(Default)]
 pub struct HeldConnections {
-    connections: Vec<Connection>,
+    connections: Vec<AttackConnection>,
     /// Requests that are waiting for a response.
     pub requests: Vec<Box<dyn Any + Send>>,
     /// Tasks that keep reconnecting until this is dropped.
     pub reconnecting: JoinSet<()>,
 }
 
-pub enum Connection {
+pub enum AttackConnection {
     Tcp(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
     Http2(Http2Client),
 }
 
 impl HeldConnections {
-    pub fn add(&mut self, connection: Connection) {
+    pub fn add(&mut self, connection: AttackConnection) {
         self.connections.push(connection);
     }
 
@@ -134,7 +134,7 @@ impl HeldConnections {
     }
 }
 
-impl Connection {
+impl AttackConnection {
     fn is_closed(&self) -> bool {
         match self {
             Self::Tcp(stream) => is_at_eof(stream),
@@ -157,12 +157,12 @@ fn is_at_eof(stream: &TcpStream) -> bool {
 }
 
 /// Opens connections concurrently and keeps those that succeed.
-async fn connect_all<F>(all: impl Iterator<Item = F>) -> HeldConnections
+async fn connect_all<F>(attempts: impl Iterator<Item = F>) -> HeldConnections
 where
-    F: Future<Output = Result<Connection, String>> + Send + 'static,
+    F: Future<Output = Result<AttackConnection, String>> + Send + 'static,
 {
     let mut held = HeldConnections::default();
-    let mut tasks: JoinSet<_> = all.collect();
+    let mut tasks: JoinSet<_> = attempts.collect();
     while let Some(result) = tasks.join_next().await {
         if let Ok(connection) = result.unwrap() {
             held.add(connection);

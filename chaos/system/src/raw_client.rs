@@ -157,7 +157,7 @@ impl Port {
                 // It matters only that the connection closed, not why.
                 let _ = connection.await;
             }),
-            base: format!("{scheme}://{}", self.address),
+            base_url: format!("{scheme}://{}", self.address),
         })
     }
 }
@@ -166,7 +166,7 @@ impl Port {
 pub struct Http2Client {
     sender: SendRequest<Body>,
     connection: JoinHandle<()>,
-    base: String,
+    base_url: String,
 }
 
 impl Drop for Http2Client {
@@ -188,7 +188,7 @@ impl Http2Client {
 
     /// Returns a request builder for `path`.
     pub fn request(&self, method: &Method, path: &str) -> http::request::Builder {
-        let uri = format!("{}{path}", self.base);
+        let uri = format!("{}{path}", self.base_url);
         Request::builder().method(method.clone()).uri(uri)
     }
 

@@ -11,17 +11,18 @@ const ATTACKER_ADDRESSES: usize = 16;
 
 /// All TLS ports of the first global node and of the first zone.
 pub struct Targets {
+    /// Third octet of the deployment's loopback addresses.
     net: u8,
     /// KDS port of the global control plane.
     pub kds: Port,
     /// REST port of the global control plane.
-    pub global: Port,
+    pub global_api: Port,
     /// Peer port of the global node.
     pub peers: Port,
     /// REST port of the zone.
-    pub zone: Port,
+    pub zone_api: Port,
     /// xDS port of the zone.
-    pub proxies: Port,
+    pub xds: Port,
 }
 
 impl Targets {
@@ -38,10 +39,10 @@ impl Targets {
         Self {
             net: layout.net,
             kds: node(5685),
-            global: node(5682),
+            global_api: node(5682),
             peers: node(5686),
-            zone: zone(5682),
-            proxies: zone(5678),
+            zone_api: zone(5682),
+            xds: zone(5678),
         }
     }
 
@@ -49,10 +50,10 @@ impl Targets {
     pub fn all(&self) -> [&Port; 5] {
         [
             &self.kds,
-            &self.global,
+            &self.global_api,
             &self.peers,
-            &self.zone,
-            &self.proxies,
+            &self.zone_api,
+            &self.xds,
         ]
     }
 

@@ -69,15 +69,15 @@ fn as_leader(mut node: NodeView) -> NodeView {
 }
 
 /// Returns the invariant that the last state violates. Panics if an earlier state violates one.
-fn violated(states: &[Vec<NodeView>]) -> Option<&'static str> {
-    let mut rules = all();
+fn violated_invariant(states: &[Vec<NodeView>]) -> Option<&'static str> {
+    let mut invariants = all();
     let (last, before) = states.split_last().unwrap();
     for state in before {
-        check(&mut rules, state).unwrap();
+        check(&mut invariants, state).unwrap();
     }
-    check(&mut rules, last)
+    check(&mut invariants, last)
         .err()
-        .map(|violation| violation.rule)
+        .map(|violation| violation.invariant)
 }
 
 fn valid_log() -> [EntrySummary; 3] {
@@ -93,7 +93,7 @@ fn healthy_cluster_has_no_violation() {
             node(3, &valid_log()[..1], Some(position(1, 0))),
         ]
     };
-    assert_eq!(violated(&[nodes(), nodes()]), None);
+    assert_eq!(violated_invariant(&[nodes(), nodes()]), None);
 }
 
 #[test]
@@ -101,14 +101,14 @@ fn log_matching_detects_different_entries_at_same_position() {
     let mut other = valid_log();
     other[1].digest = 8;
     let nodes = vec![node(1, &valid_log(), None), node(2, &other, None)];
-    assert_eq!(violated(&[nodes]), Some("log matching"));
+    assert_eq!(violated_invariant(&[nodes]), Some("log matching"));
 }
 
 #[test]
 fn log_matching_detects_different_predecessors() {
     let other = [entry(1, 0), entry(2, 1), entry(2, 2)];
     let nodes = vec![node(1, &valid_log(), None), node(2, &other, None)];
-    assert_eq!(violated(&[nodes]), Some("log matching"));
+    assert_eq!(violated_invariant(&[nodes]), Some("log matching"));
 }
 
 #[test]
@@ -123,10 +123,10 @@ fn committed_log_detects_changed_entry() {
         node(1, &other, Some(position(2, 1))),
         node(2, &valid_log(), committed),
     ];
-    let mut rules: Vec<Box<dyn Invariant>> = vec![Box::<CommittedLog>::default()];
-    check(&mut rules, &first).unwrap();
-    let violation = check(&mut rules, &second).unwrap_err();
-    assert_eq!(violation.rule, "committed entries are immutable");
+    let mut invariants: Vec<Box<dyn Invariant>> = vec![Box::<CommittedLog>::default()];
+    check(&mut invariants, &first).unwrap();
+    let violation = check(&mut invariants, &second).unwrap_err();
+    assert_eq!(violation.invariant, "committed entries are immutable");
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn quorum_detects_commit_held_only_in_memory() {
         other,
         node(3, &valid_log()[..1], None),
     ];
-    assert_eq!(violated(&[nodes]), Some("committed on a quorum"));
+    assert_eq!(violated_invariant(&[nodes]), Some("committed on a quorum"));
 }
 
 /// Builds a cluster whose voters change from nodes 1 to 5 to nodes 1 to 3 once node 1 has the last
@@ -167,11 +167,11 @@ fn shrinking_cluster(last: EntrySummary, committed: LogPosition) -> Vec<NodeView
 fn quorum_accepts_new_voters_once_leader_appends_membership() {
     let uniform = || membership(2, 2, &[&[1, 2, 3]]);
     assert_eq!(
-        violated(&[shrinking_cluster(uniform(), position(2, 3))]),
+        violated_invariant(&[shrinking_cluster(uniform(), position(2, 3))]),
         None
     );
     assert_eq!(
-        violated(&[shrinking_cluster(uniform(), position(2, 1))]),
+        violated_invariant(&[shrinking_cluster(uniform(), position(2, 1))]),
         None
     );
 }
@@ -179,7 +179,7 @@ fn quorum_accepts_new_voters_once_leader_appends_membership() {
 #[test]
 fn quorum_detects_commit_without_old_voters_in_joint_consensus() {
     let joint = shrinking_cluster(entry(2, 2), position(2, 3));
-    assert_eq!(violated(&[joint]), Some("committed on a quorum"));
+    assert_eq!(violated_invariant(&[joint]), Some("committed on a quorum"));
 }
 
 #[test]
@@ -195,7 +195,10 @@ fn leader_completeness_detects_missing_committed_entry() {
     second
         .iter_mut()
         .for_each(|node| node.durable.vote = Some((2, 3)));
-    assert_eq!(violated(&[first, second]), Some("leader completeness"));
+    assert_eq!(
+        violated_invariant(&[first, second]),
+        Some("leader completeness")
+    );
 }
 
 #[test]
@@ -207,14 +210,20 @@ fn monotonic_detects_decreasing_commit_and_vote() {
     let mut lower = first.clone();
     lower[0].probe.as_mut().unwrap().committed = Some(position(1, 0));
     lower[0].probe.as_mut().unwrap().applied = Some(position(1, 0));
-    assert_eq!(violated(&[first.clone(), lower]), Some("monotonicity"));
+    assert_eq!(
+        violated_invariant(&[first.clone(), lower]),
+        Some("monotonicity")
+    );
     let mut forgotten = first.clone();
     forgotten[1].probe = None;
     forgotten[1].durable.vote = Some((1, 1));
-    assert_eq!(violated(&[first.clone(), forgotten]), Some("monotonicity"));
+    assert_eq!(
+        violated_invariant(&[first.clone(), forgotten]),
+        Some("monotonicity")
+    );
     let mut not_written = first;
     not_written[0].durable.vote = Some((1, 3));
-    assert_eq!(violated(&[not_written]), Some("monotonicity"));
+    assert_eq!(violated_invariant(&[not_written]), Some("monotonicity"));
 }
 
 #[test]
@@ -231,8 +240,11 @@ fn stale_disk_detects_active_node_with_old_vote() {
     (probe.term, probe.active) = (2, false);
     let checking = nodes.clone();
     nodes[0].probe.as_mut().unwrap().active = true;
-    let rule = "no stale vote after disk restore";
-    assert_eq!(violated(&[first, checking, nodes]), Some(rule));
+    let invariant = "no stale vote after disk restore";
+    assert_eq!(
+        violated_invariant(&[first, checking, nodes]),
+        Some(invariant)
+    );
 }
 
 #[test]
@@ -244,10 +256,13 @@ fn log_pointers_detects_purge_beyond_snapshot() {
     ];
     nodes[0].durable.purged = Some(1);
     nodes[0].probe.as_mut().unwrap().purged = Some(position(1, 1));
-    let rule = "purged <= snapshot <= applied <= committed <= last";
-    assert_eq!(violated(std::slice::from_ref(&nodes)), Some(rule));
+    let invariant = "purged <= snapshot <= applied <= committed <= last";
+    assert_eq!(
+        violated_invariant(std::slice::from_ref(&nodes)),
+        Some(invariant)
+    );
     nodes[0].durable.snapshot = Some(1);
-    assert_eq!(violated(&[nodes]), None);
+    assert_eq!(violated_invariant(&[nodes]), None);
 }
 
 #[test]
@@ -257,12 +272,12 @@ fn election_safety_detects_leader_without_durable_majority() {
         node(2, &valid_log(), None),
         node(3, &valid_log(), None),
     ];
-    assert_eq!(violated(std::slice::from_ref(&nodes)), None);
+    assert_eq!(violated_invariant(std::slice::from_ref(&nodes)), None);
     for other in &mut nodes[1..] {
         other.durable.vote = Some((1, 3));
         other.probe = None;
     }
-    assert_eq!(violated(&[nodes]), Some("election safety"));
+    assert_eq!(violated_invariant(&[nodes]), Some("election safety"));
 }
 
 #[test]
@@ -273,5 +288,8 @@ fn election_safety_detects_same_term_leader_after_restart() {
     ];
     let mut second = first.clone();
     second[0].incarnation = 2;
-    assert_eq!(violated(&[first, second]), Some("election safety"));
+    assert_eq!(
+        violated_invariant(&[first, second]),
+        Some("election safety")
+    );
 }

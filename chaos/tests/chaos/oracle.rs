@@ -2,7 +2,7 @@
 
 use torii_chaos::oracle::feed::ObservedBatches;
 use torii_chaos::oracle::history::{
-    Acknowledged, ClientOp, ClientResult, History, Operation, ReadAt,
+    AcknowledgedWrite, ClientOp, ClientResult, History, Operation, StoreRead,
 };
 use torii_chaos::oracle::{linearizability, revisions};
 use torii_resource::Revision;
@@ -122,7 +122,7 @@ fn read_of_failed_write_is_detected() {
 
 #[test]
 fn revision_order_contradicting_time_is_detected() {
-    let write = |start, end, revision| Acknowledged {
+    let write = |start, end, revision| AcknowledgedWrite {
         start,
         end,
         revision: Revision(revision),
@@ -130,7 +130,7 @@ fn revision_order_contradicting_time_is_detected() {
     };
     let mut history = History::default();
     history.acknowledged = vec![write(1, 2, 5), write(3, 4, 6)];
-    history.reads = vec![ReadAt {
+    history.reads = vec![StoreRead {
         start: 5,
         end: 6,
         revision: Revision(6),

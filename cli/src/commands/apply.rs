@@ -59,36 +59,36 @@ struct ApplyOutput<'a> {
 
 impl Apply {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let sources = Manifests::read(&self.files.paths(), ParseMode::Write)?;
+        let manifests = Manifests::read(&self.files.paths(), ParseMode::Write)?;
         let client = connect(&self.connection, terminal)?;
-        let before = match self.wait {
+        let baseline = match self.wait {
             Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
         };
-        let body = sources.body.clone();
-        let locate = |number, field: &str| sources.locate(number, field);
+        let body = manifests.body.clone();
+        let locate = |number, field: &str| manifests.locate(number, field);
         let applied = if self.dry_run {
-            without_secrets(client.apply_dry_run(body, locate).await?)
+            redact_secrets(client.apply_dry_run(body, locate).await?)
         } else {
             client.apply(body, locate).await?
         };
         for warning in &applied.warnings {
             error::warn(warning, terminal);
         }
-        let table = self.output == OutputFormat::Table;
-        if table {
+        let is_table = self.output == OutputFormat::Table;
+        if is_table {
             print(&render(&applied, self.dry_run))?;
         }
         let waited = match self.wait {
             Some(timeout) => {
-                Some(wait::wait(&client, applied.revision, before, timeout, terminal).await)
+                Some(wait::wait(&client, applied.revision, baseline, timeout, terminal).await)
             }
             None => None,
         };
         let receipt = waited
             .as_ref()
             .and_then(|waited| waited.propagation.as_ref());
-        if !table {
+        if !is_table {
             let document = ApplyOutput {
                 applied: &applied,
                 receipt,
@@ -96,14 +96,14 @@ impl Apply {
             print_document(&document, self.output)?;
         }
         waited.map_or(Ok(Exit::Success), |waited| {
-            waited.finish(WaitGoal::Serve, table)
+            waited.finish(WaitGoal::Serve, is_table)
         })
     }
 }
 
 /// Redacts secrets as `torii diff` does. Dry runs are common in CI, where more people can read the
 /// logs than the Secrets.
-fn without_secrets(mut preview: BatchResponse) -> BatchResponse {
+fn redact_secrets(mut preview: BatchResponse) -> BatchResponse {
     for outcome in &mut preview.outcomes {
         outcome.before = outcome.before.take().map(diff::redacted);
         outcome.after = outcome.after.take().map(diff::redacted);
@@ -140,7 +140,7 @@ mod tests {
             after: secret("dHdv"),
             ..DocumentOutcome::default()
         };
-        let preview = without_secrets(BatchResponse {
+        let preview = redact_secrets(BatchResponse {
             outcomes: vec![outcome],
             ..BatchResponse::default()
         });

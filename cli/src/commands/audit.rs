@@ -87,24 +87,24 @@ impl Audit {
         let filter = self.filter()?;
         let client = connect(&self.connection, terminal)?.stale(self.stale);
         let log = AuditLog::read(&client, Revision(self.after)).await?;
-        let verified = audit::verify(log.before, &log.records);
-        let last = match (self.limit, self.output) {
-            (Some(last), _) => last,
+        let verified = audit::verify(log.previous_hash, &log.records);
+        let limit = match (self.limit, self.output) {
+            (Some(limit), _) => limit,
             (None, OutputFormat::Table) => DEFAULT_LIMIT,
             (None, _) => usize::MAX,
         };
-        let shown: Vec<&AuditRecord> = log
+        let records: Vec<&AuditRecord> = log
             .records
             .iter()
             .filter(|record| filter.matches(record))
             .collect();
-        let shown = &shown[shown.len().saturating_sub(last)..];
+        let records = &records[records.len().saturating_sub(limit)..];
         match self.output {
-            OutputFormat::Table if shown.is_empty() => {
+            OutputFormat::Table if records.is_empty() => {
                 error::print_stderr("no matching audit records found")
             }
-            OutputFormat::Table => print(&render(shown))?,
-            format => print_document(&shown, format)?,
+            OutputFormat::Table => print(&render(records))?,
+            format => print_document(&records, format)?,
         }
         verified.map_err(|error| {
             Failure::Other(format!(
@@ -136,7 +136,7 @@ impl Audit {
                 .zip(name)
                 .map(|(kind, name)| self.mesh_arg.key(kind, name)),
             actor: self.actor.clone(),
-            from: self.since.map(|span| {
+            not_before: self.since.map(|span| {
                 let from = Timestamp::now().checked_sub(span.0);
                 from.unwrap_or(Timestamp::MIN)
             }),
@@ -149,7 +149,7 @@ struct AuditFilter {
     kind: Option<&'static str>,
     key: Option<ResourceKey>,
     actor: Option<String>,
-    from: Option<Timestamp>,
+    not_before: Option<Timestamp>,
 }
 
 impl AuditFilter {
@@ -161,13 +161,13 @@ impl AuditFilter {
                 None => changed.kind.as_str() == kind,
             })
         });
-        actor && kind && self.from.is_none_or(|from| record.time >= from)
+        actor && kind && self.not_before.is_none_or(|from| record.time >= from)
     }
 }
 
 /// Audit records after a revision, with the chain hash that precedes them.
 struct AuditLog {
-    before: Digest,
+    previous_hash: Digest,
     records: Vec<AuditRecord>,
 }
 
@@ -175,19 +175,19 @@ impl AuditLog {
     async fn read(client: &RestClient, after: Revision) -> Result<Self, Failure> {
         let mut page = client.audit::<AuditPage>(after).await?;
         let mut log = Self {
-            before: page.before,
+            previous_hash: page.before,
             records: std::mem::take(&mut page.records),
         };
         while page.more {
-            let last = log.records.last().map_or(after, |record| record.revision);
-            page = client.audit::<AuditPage>(last).await?;
+            let last_revision = log.records.last().map_or(after, |record| record.revision);
+            page = client.audit::<AuditPage>(last_revision).await?;
             log.records.append(&mut page.records);
         }
         Ok(log)
     }
 
     fn contains(&self, hash: Digest) -> bool {
-        self.before == hash || self.records.iter().any(|record| record.chain == hash)
+        self.previous_hash == hash || self.records.iter().any(|record| record.chain == hash)
     }
 
     fn summary(&self) -> String {
@@ -199,7 +199,7 @@ impl AuditLog {
                 last.revision,
                 last.chain
             ),
-            _ => format!("no records; hash {}", self.before),
+            _ => format!("no records; hash {}", self.previous_hash),
         }
     }
 }
@@ -213,8 +213,8 @@ fn render(records: &[&AuditRecord]) -> String {
             by => by,
         };
         let time = record.time.strftime("%Y-%m-%d %H:%M:%SZ");
-        let head = format!("{:<8}  {time}  {actor}", record.revision.to_string());
-        wrap(&head, "", &mut text);
+        let header = format!("{:<8}  {time}  {actor}", record.revision.to_string());
+        wrap(&header, "", &mut text);
         let note = Some(record.note.clone()).filter(|note| !note.is_empty());
         let changes = record.changes.iter().map(|change| {
             let outcome = match change.outcome {
@@ -235,19 +235,19 @@ fn render(records: &[&AuditRecord]) -> String {
 /// Word-wraps `line` into `text`. Continuation lines get the deepest indentation, so a crafted name
 /// cannot pass as a separate change.
 fn wrap(line: &str, indent: &str, text: &mut String) {
-    let mut used = indent.len();
+    let mut column = indent.len();
     text.push_str(indent);
     for (number, word) in sanitize::single_line(line).split(' ').enumerate() {
         let length = word.chars().count();
-        if number > 0 && used + 1 + length > WIDTH {
-            used = 2 * INDENT.len();
+        if number > 0 && column + 1 + length > WIDTH {
+            column = 2 * INDENT.len();
             text.push('\n');
             text.push_str(&INDENT.repeat(2));
         } else if number > 0 {
-            used += 1;
+            column += 1;
             text.push(' ');
         }
-        used += length;
+        column += length;
         text.push_str(word);
     }
     text.push('\n');
@@ -270,7 +270,7 @@ mod tests {
     fn since_before_minimum_timestamp_matches_everything() {
         for since in ["5000000d", "200000000000d"] {
             let cli = TestCli::try_parse_from(["audit", "--since", since]).unwrap();
-            let from = cli.audit.filter().unwrap().from;
+            let from = cli.audit.filter().unwrap().not_before;
             assert_eq!(from, Some(Timestamp::MIN), "{since}");
         }
     }

@@ -32,19 +32,19 @@ impl Completions {
         // clap requires `'static` strings. Leaking them is harmless because the process exits soon.
         let contexts = file.contexts.into_keys().map(|name| &*name.leak());
         let contexts: Vec<&'static str> = contexts.collect();
-        print(&script(self.shell, &contexts))?;
+        print(&generate_script(self.shell, &contexts))?;
         Ok(Exit::Success)
     }
 }
 
-fn script(shell: Shell, contexts: &[&'static str]) -> String {
+fn generate_script(shell: Shell, contexts: &[&'static str]) -> String {
     let root = Torii::command();
     let visible = root
         .get_subcommands()
         .filter(|command| !command.is_hide_set());
     let mut command = Command::new("torii")
         .version(env!("CARGO_PKG_VERSION"))
-        .subcommands(visible.map(|command| with_values(command.clone(), contexts)));
+        .subcommands(visible.map(|command| with_possible_values(command.clone(), contexts)));
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "torii", &mut script);
     String::from_utf8_lossy(&script).into_owned()
@@ -52,13 +52,13 @@ fn script(shell: Shell, contexts: &[&'static str]) -> String {
 
 /// Adds possible values for completion. The real parser does not list them because it also accepts
 /// other spellings.
-fn with_values(command: Command, contexts: &[&'static str]) -> Command {
-    let mut kinds = kind_arg::readable();
+fn with_possible_values(command: Command, contexts: &[&'static str]) -> Command {
+    let mut kinds = kind_arg::readable_plurals();
     if command.get_name() == "get" {
         kinds.extend(["all", "hostnames"]);
     }
     command
-        .mut_subcommands(|command| with_values(command, contexts))
+        .mut_subcommands(|command| with_possible_values(command, contexts))
         .mut_args(|argument| match argument.get_id().as_str() {
             "kind" if argument.get_possible_values().is_empty() => {
                 argument.value_parser(PossibleValuesParser::new(kinds.clone()))
@@ -74,8 +74,8 @@ fn with_values(command: Command, contexts: &[&'static str]) -> Command {
 mod tests {
     use super::*;
 
-    fn values(words: &str) -> Vec<String> {
-        let mut command = with_values(Torii::command(), &["east-context"]);
+    fn possible_values(words: &str) -> Vec<String> {
+        let mut command = with_possible_values(Torii::command(), &["east-context"]);
         let mut words = words.split(' ').peekable();
         let mut word = words.next().unwrap();
         while words.peek().is_some() {
@@ -97,22 +97,34 @@ mod tests {
 
     #[test]
     fn arguments_complete_to_their_possible_values() {
-        assert!(values("get KIND").contains(&"hostnames".to_owned()));
+        assert!(possible_values("get KIND").contains(&"hostnames".to_owned()));
         for line in ["get KIND", "describe KIND", "audit KIND"] {
-            assert!(values(line).contains(&"meshgateways".to_owned()), "{line}");
+            assert!(
+                possible_values(line).contains(&"meshgateways".to_owned()),
+                "{line}"
+            );
         }
-        assert_eq!(values("tokens rotate KIND"), ["user", "zone", "dataplane"]);
+        assert_eq!(
+            possible_values("tokens rotate KIND"),
+            ["user", "zone", "dataplane"]
+        );
         for verb in ["use", "show", "rename", "delete"] {
-            assert_eq!(values(&format!("context {verb} NAME")), ["east-context"]);
+            assert_eq!(
+                possible_values(&format!("context {verb} NAME")),
+                ["east-context"]
+            );
         }
-        assert!(values("context add NAME").is_empty());
-        assert!(values("global init NAME").is_empty(), "a new context");
+        assert!(possible_values("context add NAME").is_empty());
+        assert!(
+            possible_values("global init NAME").is_empty(),
+            "a new context"
+        );
     }
 
     #[test]
     fn script_includes_kinds_and_contexts_but_not_hidden_commands() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-            let script = script(shell, &["east-context"]);
+            let script = generate_script(shell, &["east-context"]);
             for expected in ["meshgateways", "east-context", "apply"] {
                 // The fish script completes only options.
                 let skipped = shell == Shell::Fish && expected == "meshgateways";

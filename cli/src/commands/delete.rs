@@ -61,7 +61,7 @@ impl Delete {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let keys = self.keys()?;
         let client = connect(&self.connection, terminal)?;
-        let before = match self.wait {
+        let baseline = match self.wait {
             Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
         };
@@ -78,7 +78,7 @@ impl Delete {
         }
         match (self.wait, revision) {
             (Some(timeout), Some(revision)) => {
-                wait::wait(&client, revision, before, timeout, terminal)
+                wait::wait(&client, revision, baseline, timeout, terminal)
                     .await
                     .finish(WaitGoal::Remove, true)
             }

@@ -47,7 +47,7 @@ pub(crate) struct Demo {
     net: u8,
 }
 
-/// Progress display shared by the deployment and the check.
+/// Progress display shared by the playground and the check.
 #[derive(Clone)]
 struct SharedProgress(Arc<Mutex<Progress>>);
 
@@ -68,7 +68,7 @@ impl Demo {
             Failure::Other(format!("failed to install signal handlers: {error}"))
         })?;
         let progress = SharedProgress(Arc::new(Mutex::new(Progress::new(terminal))));
-        // Cancelling this future drops the deployment, which kills all of its processes.
+        // Cancelling this future drops the playground, which kills all of its processes.
         let outcome = tokio::select! {
             outcome = self.start(&progress, terminal) => outcome,
             name = signals.next() => {
@@ -77,28 +77,29 @@ impl Demo {
                 return Ok(Exit::Code(130));
             }
         };
-        let Some(mut deployment) = outcome? else {
+        let Some(mut playground) = outcome? else {
             return Ok(Exit::Success);
         };
         let failure = tokio::select! {
-            error = wait_for_failure(&deployment) => Some(error),
+            error = wait_for_failure(&playground) => Some(error),
             name = signals.next() => {
                 print_stderr(&format!("{name}: stopping all processes"));
                 None
             }
         };
         if failure.is_some() {
-            keep_files(&mut deployment);
+            keep_files(&mut playground);
         }
         tokio::select! {
-            () = deployment.stop() => {}
+            () = playground.stop() => {}
             // A second signal kills the processes without waiting.
             _ = signals.next() => {}
         }
         failure.map_or(Ok(Exit::Success), |error| Err(error.into()))
     }
 
-    /// Starts the deployment. With `--check`, also runs the check and stops the deployment.
+    /// Starts the playground and returns it. With `--check`, runs the check, stops the playground
+    /// and returns `None`.
     async fn start(
         &self,
         progress: &SharedProgress,
@@ -110,27 +111,27 @@ impl Demo {
             dir: self.dir.clone(),
             net: Some(self.net),
             observer: StartupObserver::new(move |description| observer.step(description)),
-            ..PlaygroundOptions::new(&binary()?)
+            ..PlaygroundOptions::new(&current_binary()?)
         };
         let started = Playground::start(options).await;
-        let mut deployment = started.inspect_err(|_| progress.with(Progress::failed))?;
-        let served = self.print_status(&deployment, progress, terminal).await;
+        let mut playground = started.inspect_err(|_| progress.with(Progress::failed))?;
+        let served = self.print_status(&playground, progress, terminal).await;
         let checked = match served {
-            Ok(()) if self.check => check::check(&deployment, progress)
+            Ok(()) if self.check => check::check(&playground, progress)
                 .await
                 .map_err(Failure::from),
             other => other,
         };
         if let Err(failure) = checked {
             progress.with(Progress::failed);
-            keep_files(&mut deployment);
+            keep_files(&mut playground);
             return Err(failure);
         }
         if !self.check {
-            print(&hints::text(&deployment))?;
-            return Ok(Some(deployment));
+            print(&hints::render(&playground))?;
+            return Ok(Some(playground));
         }
-        deployment.stop().await;
+        playground.stop().await;
         progress.with(Progress::done);
         print("all checks passed")?;
         Ok(None)
@@ -138,12 +139,12 @@ impl Demo {
 
     async fn print_status(
         &self,
-        deployment: &Playground,
+        playground: &Playground,
         progress: &SharedProgress,
         terminal: Terminal,
     ) -> Result<(), Failure> {
         progress.step("fetching the status from the global control plane");
-        let document = check::wait_until_synced(deployment).await?;
+        let document = check::wait_until_synced(playground).await?;
         progress.with(Progress::done);
         print(&format!(
             "\n{}",
@@ -153,21 +154,21 @@ impl Demo {
 }
 
 /// Returns the path of this binary, for starting child processes.
-fn binary() -> Result<PathBuf, Failure> {
+fn current_binary() -> Result<PathBuf, Failure> {
     env::current_exe()
         .map_err(|error| Failure::Other(format!("failed to locate the torii binary: {error}")))
 }
 
-/// Keeps the deployment's files for troubleshooting and prints their location.
-fn keep_files(deployment: &mut Playground) {
-    let dir = deployment.keep_files().display().to_string();
+/// Keeps the playground's files for troubleshooting and prints their location.
+fn keep_files(playground: &mut Playground) {
+    let dir = playground.keep_files().display().to_string();
     print_stderr(&format!("files and logs were kept in {dir}"));
 }
 
 /// Returns when a process exits unexpectedly.
-async fn wait_for_failure(deployment: &Playground) -> PlaygroundError {
+async fn wait_for_failure(playground: &Playground) -> PlaygroundError {
     loop {
-        if let Err(error) = deployment.check().await {
+        if let Err(error) = playground.check().await {
             return error;
         }
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;

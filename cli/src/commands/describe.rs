@@ -54,19 +54,23 @@ impl Describe {
         if status.role == "global"
             && let Some(zones) = zones_with_keys(&client, &status, &key, &resource).await?
         {
-            print(&section("Zones that have its private keys", "none", &zones))?;
+            print(&format_section(
+                "Zones that have its private keys",
+                "none",
+                &zones,
+            ))?;
         }
         let problems = issue::for_resource(&status, &key);
         let problems: Vec<String> = problems.iter().map(|problem| problem.line(false)).collect();
-        print(&section("Problems", "none", &problems))?;
+        print(&format_section("Problems", "none", &problems))?;
         if let Some(changes) = latest_changes(&client, &key).await? {
-            print(&section("Latest changes", "none retained", &changes))?;
+            print(&format_section("Latest changes", "none retained", &changes))?;
         }
         Ok(Exit::Success)
     }
 }
 
-fn section(title: &str, placeholder: &str, lines: &[String]) -> String {
+fn format_section(title: &str, placeholder: &str, lines: &[String]) -> String {
     if lines.is_empty() {
         return format!("\n{title}: {placeholder}\n");
     }
@@ -88,11 +92,12 @@ async fn zones_with_keys(
     } else if kind == Secret::DESCRIPTOR.name {
         let placements = client.secret_placements().await?;
         let mut placements = placements.iter();
-        let placement = placements.find(|it| it.mesh == key.mesh && it.name == key.name);
-        let has = |zone: &&ReportedZone| {
+        let placement =
+            placements.find(|candidate| candidate.mesh == key.mesh && candidate.name == key.name);
+        let has_secret = |zone: &&ReportedZone| {
             placement.is_some_and(|placement| placement.zones.contains(&zone.name))
         };
-        zones.filter(has).collect()
+        zones.filter(has_secret).collect()
     } else {
         return Ok(None);
     };

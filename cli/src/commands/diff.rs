@@ -58,11 +58,11 @@ impl ShowDiff {
             let empty_message = "no changes to resources that you can read";
             return print_diff(&changes, empty_message, terminal);
         }
-        let sources = Manifests::read(&self.files.paths(), ParseMode::Write)?;
+        let manifests = Manifests::read(&self.files.paths(), ParseMode::Write)?;
         let client = connect(&self.connection, terminal)?;
         let preview = client
-            .apply_dry_run(sources.body.clone(), |number, field| {
-                sources.locate(number, field)
+            .apply_dry_run(manifests.body.clone(), |number, field| {
+                manifests.locate(number, field)
             })
             .await?;
         print_diff(&preview, "no changes", terminal)

@@ -46,7 +46,7 @@ impl Edit {
         let title = kind_arg::title(kind, &key.mesh, &key.name);
         let client = connect(&self.connection, terminal)?;
         let found = client.get_with_etag(kind, &key.mesh, &key.name).await;
-        let (resource, tag) = found.map_err(|error| read_failure(error, kind, &key))?;
+        let (resource, etag) = found.map_err(|error| read_failure(error, kind, &key))?;
         let before = to_yaml(&strip_generated_fields(resource))?;
         let file = tempfile::Builder::new()
             .prefix("torii-")
@@ -73,7 +73,7 @@ impl Edit {
         let options = serde_saphyr::options! { with_snippet: false };
         let stored = match serde_saphyr::from_str_with_options::<Value>(&after, options) {
             Ok(resource) => {
-                let replaced = client.replace(kind, &key.mesh, &key.name, &resource, tag);
+                let replaced = client.replace(kind, &key.mesh, &key.name, &resource, etag);
                 until_interrupted(replaced).await
             }
             Err(error) => Err(Failure::Other(format!("invalid YAML: {error}"))),

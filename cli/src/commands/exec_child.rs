@@ -1,4 +1,5 @@
-//! `torii exec-child`: see the `process` module.
+//! `torii exec-child`: a hidden command that executes a program so that it is terminated when its
+//! parent exits. See `torii_runtime::process`.
 
 use std::ffi::OsString;
 

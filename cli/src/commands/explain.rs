@@ -107,15 +107,17 @@ impl Explain {
             return self.run_outbound(from, terminal).await;
         }
         let query = self.query();
-        let explanation = match self.sources(terminal)? {
+        let explanation = match self.read_manifests(terminal)? {
             None => {
                 let client = connect(&self.connection, terminal)?;
                 client.explain(&query, self.zone.as_deref()).await?
             }
-            Some(sources) => offline::explain(sources.documents(), &query, self.zone.as_deref())?,
+            Some(manifests) => {
+                offline::explain(manifests.documents(), &query, self.zone.as_deref())?
+            }
         };
         let text = || explanation::render(&explanation, terminal.color_stdout);
-        self.show(&explanation, text)?;
+        self.print_explanation(&explanation, text)?;
         Ok(exit_code(&explanation))
     }
 
@@ -133,17 +135,17 @@ impl Explain {
             host: self.request.host().to_owned(),
             request: self.request(),
         };
-        let explanation = match self.sources(terminal)? {
+        let explanation = match self.read_manifests(terminal)? {
             None => {
                 let client = connect(&self.connection, terminal)?;
                 client.explain_outbound(&query).await?
             }
-            Some(sources) => {
-                offline::explain_outbound(sources.documents(), &query, self.zone.as_deref())?
+            Some(manifests) => {
+                offline::explain_outbound(manifests.documents(), &query, self.zone.as_deref())?
             }
         };
         let text = || explanation::render_client(&explanation, terminal.color_stdout);
-        self.show(&explanation, text)?;
+        self.print_explanation(&explanation, text)?;
         Ok(match explanation.outcome.is_served() {
             true => Exit::Success,
             false => Exit::NotServed,
@@ -152,7 +154,7 @@ impl Explain {
 
     /// Reads the files given with `-f`. Returns `None` if there are none and a zone must be
     /// queried.
-    fn sources(&self, terminal: Terminal) -> Result<Option<Manifests>, Failure> {
+    fn read_manifests(&self, terminal: Terminal) -> Result<Option<Manifests>, Failure> {
         if self.files.is_empty() {
             return Ok(None);
         }
@@ -161,14 +163,14 @@ impl Explain {
                 "-f does not use a control plane; remove --context and --address".to_owned(),
             ));
         }
-        let sources = Manifests::read(&self.files, ParseMode::ReadOnly)?;
-        for warning in sources.warnings() {
+        let manifests = Manifests::read(&self.files, ParseMode::ReadOnly)?;
+        for warning in manifests.warnings() {
             error::warn(&warning, terminal);
         }
-        Ok(Some(sources))
+        Ok(Some(manifests))
     }
 
-    fn show(
+    fn print_explanation(
         &self,
         document: &impl Serialize,
         text: impl FnOnce() -> String,

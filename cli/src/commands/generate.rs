@@ -43,7 +43,7 @@ impl Generate {
 }
 
 /// Parses the `key=value` argument of `--tag`.
-fn tag(text: &str) -> Result<(String, String), String> {
+fn parse_tag(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() && !value.is_empty() => {
             Ok((key.to_owned(), value.to_owned()))
@@ -70,11 +70,11 @@ mod tests {
     #[test]
     fn repeated_tag_key_has_multiple_values() {
         let tags: Vec<_> = ["kuma.io/service=web", "kuma.io/service=api", "a=b=c"]
-            .map(|text| tag(text).unwrap())
+            .map(|text| parse_tag(text).unwrap())
             .into();
         let groups = group_by_key(&tags);
         assert_eq!(groups["kuma.io/service"], ["web", "api"]);
         assert_eq!(groups["a"], ["b=c"]);
-        assert!(tag("=x").is_err() && tag("x=").is_err() && tag("x").is_err());
+        assert!(parse_tag("=x").is_err() && parse_tag("x=").is_err() && parse_tag("x").is_err());
     }
 }

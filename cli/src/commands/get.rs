@@ -24,7 +24,7 @@ mod hostnames;
 mod target;
 mod watch;
 
-use columns::{ZONES, table};
+use columns::{ZONES, render_table};
 use target::GetTarget;
 
 const EXAMPLES: &str = "\
@@ -183,7 +183,7 @@ impl Get {
     fn show(&self, target: &GetTarget, found: &[KindResources]) -> Result<(), Failure> {
         let all = || found.iter().flat_map(|(_, resources)| resources);
         match self.output {
-            GetFormat::Table | GetFormat::Wide => self.tables(target, found),
+            GetFormat::Table | GetFormat::Wide => self.print_tables(target, found),
             GetFormat::Name => {
                 for (kind, resources) in found {
                     for resource in resources {
@@ -212,7 +212,7 @@ impl Get {
         }
     }
 
-    fn tables(&self, target: &GetTarget, found: &[KindResources]) -> Result<(), Failure> {
+    fn print_tables(&self, target: &GetTarget, found: &[KindResources]) -> Result<(), Failure> {
         let now = Timestamp::now();
         let multiple_kinds = found.len() > 1;
         let mut first = true;
@@ -227,7 +227,12 @@ impl Get {
                 let gap = if std::mem::take(&mut first) { "" } else { "\n" };
                 print(&format!("{gap}{}", kind.plural))?;
             }
-            print(&table(kind, resources, self.output == GetFormat::Wide, now))?;
+            print(&render_table(
+                kind,
+                resources,
+                self.output == GetFormat::Wide,
+                now,
+            ))?;
         }
         Ok(())
     }
@@ -239,7 +244,7 @@ async fn add_secret_zones(client: &RestClient, secrets: &mut [Value]) {
     let placements = client.secret_placements().await.unwrap_or_default();
     let placements = placements.into_iter();
     let mut zones: BTreeMap<_, _> = placements
-        .map(|it| ((it.mesh, it.name), it.zones))
+        .map(|placement| ((placement.mesh, placement.name), placement.zones))
         .collect();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     for secret in secrets {

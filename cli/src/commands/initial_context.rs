@@ -23,13 +23,13 @@ pub(super) fn save(data_dir: &Path, file: Option<PathBuf>, name: &str, context: 
         config_file: file,
         ..ConnectionFlags::default()
     };
-    let default = flags.path();
-    match ContextFile::add(&default, name, context) {
+    let default_path = flags.path();
+    match ContextFile::add(&default_path, name, context) {
         Ok(true) => {
-            tracing::info!(file = %default.display(), context = name, "added context to the CLI config")
+            tracing::info!(file = %default_path.display(), context = name, "added context to the CLI config")
         }
         Ok(false) => tracing::warn!(
-            file = %default.display(),
+            file = %default_path.display(),
             context = name,
             "the CLI config already has a different control plane with this name; use --config-file {}",
             admin_file.display()
@@ -41,7 +41,7 @@ pub(super) fn save(data_dir: &Path, file: Option<PathBuf>, name: &str, context: 
 }
 
 /// Builds a context for nodes at the given addresses.
-pub(super) fn context(addresses: &[IpAddr], port: u16, ca_pem: &str, token: &str) -> Context {
+pub(super) fn build(addresses: &[IpAddr], port: u16, ca_pem: &str, token: &str) -> Context {
     let mut urls = addresses.iter().map(|address| match address {
         IpAddr::V4(address) => format!("https://{address}:{port}"),
         IpAddr::V6(address) => format!("https://[{address}]:{port}"),

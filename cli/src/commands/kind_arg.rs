@@ -27,13 +27,13 @@ pub(super) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
             Failure::Usage(format!(
                 "unknown kind {name:?}; {}valid kinds: {}",
                 suggestion.unwrap_or_default(),
-                readable().join(", ")
+                readable_plurals().join(", ")
             ))
         })
 }
 
 /// Returns the plural names of all kinds that users can read.
-pub(super) fn readable() -> Vec<&'static str> {
+pub(super) fn readable_plurals() -> Vec<&'static str> {
     registry::KINDS
         .iter()
         .map(|kind| &kind.descriptor)

@@ -78,7 +78,7 @@ impl Manifests {
     }
 
     fn parse(texts: &[(String, String)], mode: ParseMode) -> Result<Self, Failure> {
-        let mut sources = Self {
+        let mut manifests = Self {
             body: String::new(),
             documents: Vec::new(),
             entries: Vec::new(),
@@ -91,7 +91,7 @@ impl Manifests {
         };
         let mut errors = Vec::new();
         for (file, text) in texts {
-            let entries = match format::entries(text, file, &options) {
+            let entries = match format::parse_documents(text, file, &options) {
                 Ok(entries) => entries,
                 Err(error) => {
                     errors.push(error.to_string());
@@ -103,30 +103,30 @@ impl Manifests {
             }
             entries.into_iter().for_each(|entry| match entry {
                 ParsedDocument::Resource(document) => {
-                    sources.entries.push(Some(sources.documents.len()));
-                    sources.documents.push(document);
+                    manifests.entries.push(Some(manifests.documents.len()));
+                    manifests.documents.push(document);
                 }
                 ParsedDocument::Skipped(location, reason) => {
-                    sources.entries.push(None);
+                    manifests.entries.push(None);
                     let warning = format!("{location}: skipped: {reason}");
-                    sources.skipped.push(warning);
+                    manifests.skipped.push(warning);
                 }
                 ParsedDocument::Invalid(error) => errors.push(error.to_string()),
             });
-            if !sources.body.is_empty() {
+            if !manifests.body.is_empty() {
                 // After a document end marker, the next file may start with a byte order mark or
                 // directives.
-                sources.body.push_str("\n...\n");
+                manifests.body.push_str("\n...\n");
             }
-            sources.body.push_str(text);
+            manifests.body.push_str(text);
         }
         if !errors.is_empty() {
             return Err(Failure::Other(errors.join("\n")));
         }
-        if sources.documents.is_empty() {
-            return Err(Failure::Usage(sources.no_documents_message()));
+        if manifests.documents.is_empty() {
+            return Err(Failure::Usage(manifests.no_documents_message()));
         }
-        Ok(sources)
+        Ok(manifests)
     }
 
     fn no_documents_message(&self) -> String {
@@ -215,7 +215,7 @@ mod tests {
     fn documents_keep_their_file_and_index() {
         let two = format!("{MESH}---\ntype: Zone\nname: z\n");
         let json = r#"{"type": "Mesh", "name": "b"}"#;
-        let sources = parse(&[
+        let manifests = parse(&[
             ("one.yaml", &two),
             ("empty.yaml", "# nothing\n"),
             ("two.json", json),
@@ -225,20 +225,20 @@ mod tests {
         ])
         .unwrap();
         assert!(
-            sources.locate(1, "").starts_with("one.yaml, document 2"),
+            manifests.locate(1, "").starts_with("one.yaml, document 2"),
             "{}",
-            sources.locate(1, "")
+            manifests.locate(1, "")
         );
         assert!(
-            sources.locate(2, "").starts_with("two.json"),
+            manifests.locate(2, "").starts_with("two.json"),
             "{}",
-            sources.locate(2, "")
+            manifests.locate(2, "")
         );
-        assert_eq!(sources.locate(9, ""), "");
-        let keys: Vec<_> = sources.keys().map(ToString::to_string).collect();
+        assert_eq!(manifests.locate(9, ""), "");
+        let keys: Vec<_> = manifests.keys().map(ToString::to_string).collect();
         assert_eq!(keys, ["Mesh a", "Zone z", "Mesh b", "Mesh a", "Mesh a"]);
-        let parsed = format::universal::parse(&sources.body, "body").unwrap();
-        assert_eq!(parsed.len(), 5, "{}", sources.body);
+        let parsed = format::universal::parse(&manifests.body, "body").unwrap();
+        assert_eq!(parsed.len(), 5, "{}", manifests.body);
     }
 
     #[test]
@@ -272,14 +272,14 @@ mod tests {
         let text = format!(
             "apiVersion: v1\nkind: Service\nmetadata: {{name: s}}\n---\n{MESH}mtls: {{}}\n"
         );
-        let sources = parse(&[("one.yaml", &text)]).unwrap();
-        assert_eq!(sources.locate(0, ""), "");
+        let manifests = parse(&[("one.yaml", &text)]).unwrap();
+        assert_eq!(manifests.locate(0, ""), "");
         assert_eq!(
-            sources.locate(1, "mtls.backends"),
+            manifests.locate(1, "mtls.backends"),
             "one.yaml, document 2, line 7"
         );
         assert_eq!(
-            sources.warnings().collect::<Vec<_>>(),
+            manifests.warnings().collect::<Vec<_>>(),
             [
                 "one.yaml, line 1: Service s: skipped: it is a Kubernetes object, not a control plane resource"
             ]
@@ -288,11 +288,11 @@ mod tests {
 
     #[test]
     fn duplicate_key_warning_has_location() {
-        let sources = parse(&[
+        let manifests = parse(&[
             ("one.yaml", MESH),
             ("two.yaml", "type: Mesh\nname: b\nname: c\n"),
         ]);
-        let warnings: Vec<_> = sources.unwrap().warnings().collect();
+        let warnings: Vec<_> = manifests.unwrap().warnings().collect();
         assert_eq!(
             warnings,
             ["two.yaml, line 1: Mesh c: name: duplicate key \"name\": the last value is used"]
@@ -317,8 +317,8 @@ mod tests {
         ] {
             fs::write(dir.path().join(file), text).unwrap();
         }
-        let sources = Manifests::read(&[dir.path().to_owned()], ParseMode::Write).unwrap();
-        let keys: Vec<_> = sources.keys().map(ToString::to_string).collect();
+        let manifests = Manifests::read(&[dir.path().to_owned()], ParseMode::Write).unwrap();
+        let keys: Vec<_> = manifests.keys().map(ToString::to_string).collect();
         assert_eq!(keys, ["Zone z", "Mesh a"]);
     }
 }

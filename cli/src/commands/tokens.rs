@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::Timestamp;
-use torii_api::tokens::token_lifecycle::{RevokeRequest as Asked, RotateRequest as NewKey};
+use torii_api::tokens::token_lifecycle::{RevokeRequest, RotateRequest};
 use torii_api::tokens::token_records::TokenRecord;
 use torii_auth::token;
 
@@ -139,7 +139,7 @@ impl List {
             OutputFormat::Table if tokens.tokens.is_empty() => {
                 error::print_stderr("no tokens found")
             }
-            OutputFormat::Table => print(&table(
+            OutputFormat::Table => print(&render_table(
                 &tokens.tokens,
                 Timestamp::now(),
                 terminal.color_stdout,
@@ -152,7 +152,7 @@ impl List {
 
 impl Revoke {
     async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let request = Asked {
+        let request = RevokeRequest {
             ids: self.ids,
             name: self.name.unwrap_or_default(),
             kind: self
@@ -166,7 +166,7 @@ impl Revoke {
             },
         };
         let revoked = connect(&self.connection, terminal)?
-            .revoke(&request)
+            .revoke_tokens(&request)
             .await?;
         match self.output {
             OutputFormat::Table => {
@@ -191,7 +191,7 @@ impl Rotate {
             TokenKindArg::User | TokenKindArg::Zone => String::new(),
         };
         let rotated = client
-            .rotate(&NewKey {
+            .rotate_signing_key(&RotateRequest {
                 kind: self.kind.as_str().to_owned(),
                 mesh: mesh.clone(),
             })
@@ -238,7 +238,7 @@ impl Rotate {
     }
 }
 
-fn table(tokens: &[TokenRecord], now: Timestamp, color: bool) -> String {
+fn render_table(tokens: &[TokenRecord], now: Timestamp, color: bool) -> String {
     let mut output = TextTable::new(
         &[
             "ID",

@@ -58,9 +58,10 @@ pub(crate) struct Translate {
 
 impl Translate {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let sources = Manifests::read(&self.files, ParseMode::ReadOnly).map_err(as_input_error)?;
+        let manifests =
+            Manifests::read(&self.files, ParseMode::ReadOnly).map_err(as_input_error)?;
         let translated =
-            offline::translate(sources.documents(), &self.proxy, self.zone.as_deref())?;
+            offline::translate(manifests.documents(), &self.proxy, self.zone.as_deref())?;
         let redaction = if self.show_secrets {
             RedactionMode::Shown
         } else {
@@ -70,7 +71,7 @@ impl Translate {
             ConfigDocument::from_snapshot(&translated.snapshot, redaction).map_err(|error| {
                 Failure::Other(format!("failed to serialize the configuration: {error}"))
             })?;
-        for warning in sources.warnings() {
+        for warning in manifests.warnings() {
             error::warn(&warning, terminal);
         }
         for warning in &translated.warnings {

@@ -43,7 +43,7 @@ pub(crate) struct Undo {
 impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
-        let before = match self.wait {
+        let baseline = match self.wait {
             Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
         };
@@ -57,7 +57,7 @@ impl Undo {
         }
         print(&apply::render(&applied, false))?;
         match self.wait {
-            Some(timeout) => wait::wait(&client, applied.revision, before, timeout, terminal)
+            Some(timeout) => wait::wait(&client, applied.revision, baseline, timeout, terminal)
                 .await
                 .finish(WaitGoal::Serve, true),
             None => Ok(Exit::Success),

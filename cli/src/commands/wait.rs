@@ -73,11 +73,11 @@ impl Baseline {
 
     fn was_connected(&self, zone: &str) -> bool {
         let mut zones = self.zones.iter();
-        zones.any(|before| before.name == zone && before.connected == Some(true))
+        zones.any(|reported| reported.name == zone && reported.connected == Some(true))
     }
 
     fn problems(&self, zone: &str) -> BTreeSet<(&str, &str, &str)> {
-        let zones = self.zones.iter().filter(|before| before.name == zone);
+        let zones = self.zones.iter().filter(|reported| reported.name == zone);
         zones
             .flat_map(|zone| &zone.problems)
             .map(problem_key)
@@ -96,7 +96,7 @@ pub(super) struct WaitResult {
     revision: u64,
     timeout: DurationArg,
     color: bool,
-    before: Baseline,
+    baseline: Baseline,
     /// Control plane problems that appeared after the change.
     new_problems: Vec<ReportedProblem>,
     pub(super) propagation: Option<PropagationStatus>,
@@ -106,7 +106,7 @@ pub(super) struct WaitResult {
 pub(super) async fn wait(
     client: &RestClient,
     revision: u64,
-    before: Baseline,
+    baseline: Baseline,
     timeout: DurationArg,
     terminal: Terminal,
 ) -> WaitResult {
@@ -136,8 +136,8 @@ pub(super) async fn wait(
         revision,
         timeout,
         color: terminal.color_stderr,
-        new_problems: before.new_problems(status.unwrap_or_default().problems),
-        before,
+        new_problems: baseline.new_problems(status.unwrap_or_default().problems),
+        baseline,
         propagation,
     }
 }
@@ -161,7 +161,7 @@ impl WaitResult {
             return Err(Failure::NotServed);
         };
         let outcome =
-            WaitOutcome::evaluate(propagation, &self.before, goal, self.timeout, self.color);
+            WaitOutcome::evaluate(propagation, &self.baseline, goal, self.timeout, self.color);
         let new_problems = self.new_problems.iter();
         let new_problems: Vec<_> = new_problems
             .map(|problem| issue::from_problem("", problem).line(self.color))
@@ -197,7 +197,7 @@ struct WaitOutcome {
 impl WaitOutcome {
     fn evaluate(
         propagation: &PropagationStatus,
-        before: &Baseline,
+        baseline: &Baseline,
         goal: WaitGoal,
         timeout: DurationArg,
         color: bool,
@@ -208,7 +208,7 @@ impl WaitOutcome {
         for zone in &propagation.zones {
             let name = &zone.name;
             if zone.connected != Some(true) {
-                if before.was_connected(name) {
+                if baseline.was_connected(name) {
                     let line = format!("{not_served} zone {name} disconnected during the wait");
                     outcome.failures.push(line);
                 } else {
@@ -236,7 +236,7 @@ impl WaitOutcome {
             for proxy in &zone.proxies {
                 outcome.evaluate_proxy(zone, proxy, timeout, color);
             }
-            let existing = before.problems(name);
+            let existing = baseline.problems(name);
             for problem in &zone.problems {
                 let line = || issue::from_problem(name, problem).line(color);
                 // An outage fails every time, even if it is not new. Otherwise rerunning a pipeline

@@ -22,7 +22,7 @@ const DEFAULT_MESH: &str = "default";
 
 /// Returns the resources that result from applying `documents` in order, including the defaults
 /// that a control plane creates.
-pub(super) fn resources(
+pub(super) fn admit_documents(
     documents: &[Document],
     zone: Option<&str>,
 ) -> Result<Vec<Arc<Resource>>, OfflineError> {

@@ -9,7 +9,7 @@ use torii_render::{GatewaySelectorError, OutboundQueryError};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OfflineError {
     /// A control plane would reject the documents.
-    #[error("{}", list(.0))]
+    #[error("{}", format_violations(.0))]
     Rejected(Vec<FieldViolation>),
     /// The proxy is not among the documents.
     #[error(
@@ -48,7 +48,7 @@ impl fmt::Display for FieldViolation {
 }
 
 /// Formats a single violation inline and multiple violations one per line.
-fn list(violations: &[FieldViolation]) -> String {
+fn format_violations(violations: &[FieldViolation]) -> String {
     match violations {
         [violation] => violation.to_string(),
         all => all.iter().fold(

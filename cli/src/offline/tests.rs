@@ -281,16 +281,17 @@ mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 /// Returns each default resource and whether it is older than every document.
 fn default_resources(text: &str) -> Vec<(String, bool)> {
     let documents = universal::parse(text, "site.yaml").unwrap();
-    let resources = admission::resources(&documents, None).unwrap();
-    let is_given = |key: &ResourceKey| documents.iter().any(|item| item.resource.key == *key);
-    let oldest = |created| {
-        let mut written = resources.iter().filter(|item| is_given(&item.key));
+    let resources = admission::admit_documents(&documents, None).unwrap();
+    let is_in_documents =
+        |key: &ResourceKey| documents.iter().any(|item| item.resource.key == *key);
+    let is_oldest = |created| {
+        let mut written = resources.iter().filter(|item| is_in_documents(&item.key));
         written.all(|item| created < item.created)
     };
     resources
         .iter()
-        .filter(|item| !is_given(&item.key))
-        .map(|item| (item.key.to_string(), oldest(item.created)))
+        .filter(|item| !is_in_documents(&item.key))
+        .map(|item| (item.key.to_string(), is_oldest(item.created)))
         .collect()
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn serialize_document<T: Serialize>(
     serde_json::to_string_pretty(document).map_err(|error| serialize_error(&error))
 }
 
-/// A document as YAML text.
+/// Serializes a document as YAML.
 pub(crate) fn to_yaml<T: Serialize>(document: &T) -> Result<String, Failure> {
     serde_saphyr::to_string(document).map_err(|error| serialize_error(&error))
 }

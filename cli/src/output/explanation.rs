@@ -22,33 +22,33 @@ const MAX_ENDPOINTS: usize = 10;
 
 /// Renders the explanation.
 pub(crate) fn render(explanation: &Explanation, color: bool) -> String {
-    let mut text = ExplanationWriter {
+    let mut writer = ExplanationWriter {
         out: String::new(),
         color,
     };
     let request = &explanation.request;
     let url = format!("{}://{}{}", request.scheme, request.host, request.path);
-    text.line("request", &format!("{} {url}", request.method), None);
+    writer.line("request", &format!("{} {url}", request.method), None);
     let gateway = explanation.gateway.as_deref().unwrap_or("none");
-    text.line(
+    writer.line(
         "gateway",
         gateway,
         Some(&format!("as served by {}", explanation.proxy)),
     );
-    text.step("listener", &explanation.listener);
-    text.step("filter chain", &explanation.filter_chain);
-    text.step("virtual host", &explanation.virtual_host);
+    writer.step("listener", &explanation.listener);
+    writer.step("filter chain", &explanation.filter_chain);
+    writer.step("virtual host", &explanation.virtual_host);
     if let Some(route) = &explanation.route.chosen {
-        text.line("route", &route_location(route), Some(&route.reason));
-        text.line("", &format!("if {}", route.condition), None);
+        writer.line("route", &format_route_location(route), Some(&route.reason));
+        writer.line("", &format!("if {}", route.condition), None);
     }
-    text.outcome(&explanation.outcome);
-    text.alternatives(explanation);
-    text.list("notes", explanation.notes.iter().cloned());
-    text.out
+    writer.outcome(&explanation.outcome);
+    writer.alternatives(explanation);
+    writer.list("notes", explanation.notes.iter().cloned());
+    writer.out
 }
 
-fn route_location(route: &RouteChoice) -> String {
+fn format_route_location(route: &RouteChoice) -> String {
     format!(
         "{}, rules[{}].matches[{}]",
         route.route, route.rule, route.r#match
@@ -119,7 +119,7 @@ impl ExplanationWriter {
         }
         self.list(
             "response header changes",
-            local_reply.response_edits.iter().map(edit),
+            local_reply.response_edits.iter().map(format_edit),
         );
     }
 
@@ -129,15 +129,15 @@ impl ExplanationWriter {
         self.line("upstream host", &forwarded.host, None);
         self.line("upstream path", &forwarded.path, None);
         self.backends(&forwarded.backends);
-        self.list("limits", limits(&forwarded.limits).into_iter());
-        self.list("mirrored to", forwarded.mirror.iter().map(mirror));
+        self.list("limits", format_limits(&forwarded.limits).into_iter());
+        self.list("mirrored to", forwarded.mirror.iter().map(format_mirror));
         self.list(
             "request header changes",
-            forwarded.request_edits.iter().map(edit),
+            forwarded.request_edits.iter().map(format_edit),
         );
         self.list(
             "response header changes",
-            forwarded.response_edits.iter().map(edit),
+            forwarded.response_edits.iter().map(format_edit),
         );
     }
 
@@ -156,8 +156,8 @@ impl ExplanationWriter {
             let more = listed.len().saturating_sub(MAX_ENDPOINTS);
             let more = (more > 0).then(|| format!("{:9}and {more} more", ""));
             let listed = listed.into_iter().take(MAX_ENDPOINTS);
-            std::iter::once(backend(trace))
-                .chain(listed.map(move |address| endpoint(address, color)))
+            std::iter::once(format_backend(trace))
+                .chain(listed.map(move |address| format_endpoint(address, color)))
                 .chain(more)
         });
         self.list("backends", lines);
@@ -175,7 +175,7 @@ impl ExplanationWriter {
         lines.extend(explanation.route.others.iter().map(|route| {
             format!(
                 "{} ({}): {}",
-                route_location(route),
+                format_route_location(route),
                 route.condition,
                 route.reason
             )
@@ -184,7 +184,7 @@ impl ExplanationWriter {
     }
 }
 
-fn limits(limits: &RequestLimits) -> Vec<String> {
+fn format_limits(limits: &RequestLimits) -> Vec<String> {
     let or_none = |timeout: &Option<String>| timeout.as_deref().unwrap_or("none").to_owned();
     let mut lines = vec![
         format!("request timeout {}", or_none(&limits.request_timeout)),
@@ -210,13 +210,13 @@ fn limits(limits: &RequestLimits) -> Vec<String> {
     lines
 }
 
-fn backend(backend: &BackendTrace) -> String {
+fn format_backend(backend: &BackendTrace) -> String {
     let service = if backend.service.is_empty() {
         &backend.cluster
     } else {
         &backend.service
     };
-    let mut text = format!("{} {service}", percent(backend.percentage));
+    let mut text = format!("{} {service}", format_percent(backend.percentage));
     if !backend.tags.is_empty() {
         text += &format!(" {}", backend.tags.join(" "));
     }
@@ -234,7 +234,7 @@ fn backend(backend: &BackendTrace) -> String {
     text
 }
 
-fn endpoint(endpoint: &EndpointTrace, color: bool) -> String {
+fn format_endpoint(endpoint: &EndpointTrace, color: bool) -> String {
     let health = match endpoint.answers {
         Some(false) => TextStyle::Bad.apply(&endpoint.health, color),
         _ => endpoint.health.clone(),
@@ -248,18 +248,18 @@ fn endpoint(endpoint: &EndpointTrace, color: bool) -> String {
         .to_owned()
 }
 
-fn mirror(mirror: &MirrorTrace) -> String {
-    format!("{} {}", percent(mirror.percentage), mirror.service)
+fn format_mirror(mirror: &MirrorTrace) -> String {
+    format!("{} {}", format_percent(mirror.percentage), mirror.service)
 }
 
 /// Formats a right-aligned percentage without trailing zeros.
-fn percent(percentage: f64) -> String {
+fn format_percent(percentage: f64) -> String {
     let digits = format!("{percentage:.2}");
     let digits = digits.trim_end_matches('0').trim_end_matches('.');
     format!("{digits:>6} %")
 }
 
-fn edit(edit: &EditTrace) -> String {
+fn format_edit(edit: &EditTrace) -> String {
     let value = edit.value.as_deref().unwrap_or_default();
     match edit.kind {
         EditKind::Remove => format!("remove {}", edit.name),

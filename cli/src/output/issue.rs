@@ -183,7 +183,7 @@ pub(crate) fn for_proxy(zone: &str, proxy: &ReportedProxy) -> Vec<StatusIssue> {
         ProxyState::Disconnected => {
             let text = format!(
                 "{location}{}: {reason}",
-                since(proxy.disconnected_since_unix_ms)
+                format_since(proxy.disconnected_since_unix_ms)
             );
             report(Severity::Outage, "disconnected", text);
         }
@@ -202,7 +202,7 @@ pub(crate) fn for_proxy(zone: &str, proxy: &ReportedProxy) -> Vec<StatusIssue> {
     issues
 }
 
-fn since(unix_ms: u64) -> String {
+fn format_since(unix_ms: u64) -> String {
     let time = i64::try_from(unix_ms).ok().filter(|time| *time > 0);
     let time = time.and_then(|time| Timestamp::from_millisecond(time).ok());
     time.map_or_else(String::new, |time| {

@@ -10,16 +10,16 @@ const UNKNOWN: (&str, Option<TextStyle>) = ("unknown", Some(TextStyle::Warning))
 
 /// Renders the nodes, zones and gateways, followed by any problems.
 pub(crate) fn render(status: &Status, color: bool) -> String {
-    let mut sections = vec![headline(status)];
-    sections.push(nodes(&status.nodes, color));
-    sections.push(zones(&status.zones, color));
-    sections.push(proxies(&status.zones, color));
-    sections.push(issues(status, color));
+    let mut sections = vec![render_headline(status)];
+    sections.push(render_nodes(&status.nodes, color));
+    sections.push(render_zones(&status.zones, color));
+    sections.push(render_proxies(&status.zones, color));
+    sections.push(render_issues(status, color));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
 }
 
-fn headline(status: &Status) -> String {
+fn render_headline(status: &Status) -> String {
     // The cluster ID would make the line too long. It is available in JSON and YAML output.
     format!(
         "{} {}: revision {}, epoch {}, version {}\n",
@@ -35,7 +35,7 @@ fn or_unknown(text: &str) -> &str {
     if text.is_empty() { "unknown" } else { text }
 }
 
-fn nodes(nodes: &[ReportedNode], color: bool) -> String {
+fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
     let mut table = TextTable::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE"], color);
     let mut nodes: Vec<&ReportedNode> = nodes.iter().collect();
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
@@ -60,7 +60,7 @@ fn nodes(nodes: &[ReportedNode], color: bool) -> String {
     render_unless_empty(&table)
 }
 
-fn zones(zones: &[ReportedZone], color: bool) -> String {
+fn render_zones(zones: &[ReportedZone], color: bool) -> String {
     let mut table = TextTable::new(
         &[
             "ZONE", "STATE", "REVISION", "NODE", "KIND", "VERSION", "TOKEN",
@@ -100,14 +100,17 @@ fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
     }
 }
 
-fn proxies(zones: &[ReportedZone], color: bool) -> String {
+fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
     let mut table = TextTable::new(
         &["ZONE", "GATEWAY", "STATE", "SENT", "ACKNOWLEDGED", "ENVOY"],
         color,
     );
     for zone in zones {
         for proxy in &zone.proxies {
-            let (sent, acknowledged) = (number(proxy.sent), number(proxy.acknowledged));
+            let (sent, acknowledged) = (
+                format_revision(proxy.sent),
+                format_revision(proxy.acknowledged),
+            );
             table.row([
                 (zone.name.as_str(), None),
                 (&proxy.id, None),
@@ -121,7 +124,7 @@ fn proxies(zones: &[ReportedZone], color: bool) -> String {
     render_unless_empty(&table)
 }
 
-fn number(revision: u64) -> String {
+fn format_revision(revision: u64) -> String {
     if revision == 0 {
         String::new()
     } else {
@@ -147,7 +150,7 @@ fn render_unless_empty(table: &TextTable) -> String {
     }
 }
 
-fn issues(status: &Status, color: bool) -> String {
+fn render_issues(status: &Status, color: bool) -> String {
     let issues = issue::from_status(status);
     let lines = issues.iter().map(|issue| issue.line(color) + "\n");
     lines.collect()

@@ -2,9 +2,7 @@
 //! out of date. `make docs` sets `TORII_WRITE_PAGES`, which makes the tests write their pages.
 
 mod cli;
-mod commands;
 mod configuration;
 mod helm_values;
 mod metrics;
-mod page;
 mod resources;

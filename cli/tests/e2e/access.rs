@@ -44,12 +44,12 @@ pub(crate) fn request_with_headers<T>(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kds_rejects_missing_token_and_token_of_other_zone() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let address = SocketAddr::from((site.layout().node_address(0), 5685));
-    let channel = channel(address, &site.layout().global_ca()).await;
-    let west = site
+    let address = SocketAddr::from((playground.layout().node_address(0), 5685));
+    let channel = channel(address, &playground.layout().global_ca()).await;
+    let west = playground
         .torii(&["generate", "zone-token", "--zone", "west"], "")
         .await
         .unwrap();
@@ -76,20 +76,21 @@ async fn kds_rejects_missing_token_and_token_of_other_zone() {
         code(connect(None, Some(&west)).await),
         Some(Code::InvalidArgument)
     );
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ads_rejects_missing_token_and_token_of_other_proxy() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = SocketAddr::from((site.layout().zone_address(0), 5678));
-    let channel = channel(address, &site.layout().zone_ca("east")).await;
+    let address = SocketAddr::from((playground.layout().zone_address(0), 5678));
+    let channel = channel(address, &playground.layout().zone_ca("east")).await;
     let token = |name: &'static str| {
-        let site = &site;
+        let playground = &playground;
         async move {
-            site.torii(&["generate", "dataplane-token", "--name", name], "")
+            playground
+                .torii(&["generate", "dataplane-token", "--name", name], "")
                 .await
                 .unwrap()
         }
@@ -130,18 +131,24 @@ async fn ads_rejects_missing_token_and_token_of_other_proxy() {
         code(connect(Some(other_token)).await),
         Some(Code::Unauthenticated).or(Some(Code::PermissionDenied))
     );
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rest_rejects_invalid_token_on_global_and_zone() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let site = Arc::new(site);
+    let playground = Arc::new(playground);
     let endpoints = [
-        (site.layout().node_address(0), site.layout().global_ca()),
-        (site.layout().zone_address(0), site.layout().zone_ca("east")),
+        (
+            playground.layout().node_address(0),
+            playground.layout().global_ca(),
+        ),
+        (
+            playground.layout().zone_address(0),
+            playground.layout().zone_ca("east"),
+        ),
     ];
     for (address, ca) in endpoints {
         let url = format!("https://{address}:5682");
@@ -162,7 +169,7 @@ async fn rest_rejects_invalid_token_on_global_and_zone() {
                 "--token",
                 "nonsense",
             ]);
-            let error = site
+            let error = playground
                 .torii(&full_arguments, "")
                 .await
                 .unwrap_err()
@@ -177,7 +184,8 @@ async fn rest_rejects_invalid_token_on_global_and_zone() {
         "the global control plane still responds",
         DEADLINE,
         || async {
-            site.status()
+            playground
+                .status()
                 .await
                 .map(drop)
                 .map_err(|error| error.to_string())
@@ -185,7 +193,7 @@ async fn rest_rejects_invalid_token_on_global_and_zone() {
     )
     .await
     .unwrap();
-    Arc::into_inner(site).unwrap().stop().await;
+    Arc::into_inner(playground).unwrap().stop().await;
 }
 
 #[test]

@@ -28,12 +28,12 @@ const ARGUMENTS: [(&str, &str, &str, &str); 22] = [
         "5",
     ),
     ("zone run", "--vip-range", "--vip-cidr", "10.240.0.0/16"),
-    ("dp run", "--notice-time", "--min-drain-time", "5s"),
-    ("dp run", "--stop-time", "--stop-timeout", "5s"),
-    ("dp run", "--retry-time", "--retry-timeout", "5s"),
-    ("dp run", "--also-at", "--extra-listen-address", "127.0.0.2"),
+    (DP_RUN, "--notice-time", "--min-drain-time", "5s"),
+    (DP_RUN, "--stop-time", "--stop-timeout", "5s"),
+    (DP_RUN, "--retry-time", "--retry-timeout", "5s"),
+    (DP_RUN, "--also-at", "--extra-listen-address", "127.0.0.2"),
     (
-        "dp run",
+        DP_RUN,
         "--dns-own-suffix",
         "--dns-authoritative-suffix",
         "mesh",
@@ -52,6 +52,7 @@ const ARGUMENTS: [(&str, &str, &str, &str); 22] = [
     ),
     ("demo-app", "--say", "--message", "hi"),
 ];
+const DP_RUN: &str = "dp run --ca-cert-file missing --dataplane-file missing";
 const HASH: &str = "4bfb11c4f209b0812f6b69c99e218596c47d4349f13f10f3e621c832b601143c";
 
 /// The command, the suffix of the earlier variable, and the current flag.
@@ -110,12 +111,14 @@ fn earlier_variables_apply_unless_current_ones_are_set() {
         let (earlier, current) = (variable(suffix), variable(&flag.replace('-', "_")));
         let line = match command {
             "zone" => "zone run --name east --data-dir /dev/null",
-            _ => "dp run",
+            _ => DP_RUN,
         };
-        for (current_value, expected) in
-            [(None, "old!"), (Some(""), "old!"), (Some("new!"), "new!")]
-        {
-            let mut variables = vec![(earlier.as_str(), "old!")];
+        for (current_value, expected) in [
+            (None, "old.."),
+            (Some(""), "old.."),
+            (Some("new.."), "new.."),
+        ] {
+            let mut variables = vec![(earlier.as_str(), "old..")];
             variables.extend(current_value.map(|value| (current.as_str(), value)));
             let error = torii(line, &variables);
             assert!(

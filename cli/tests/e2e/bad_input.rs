@@ -13,10 +13,10 @@ fn gateway_with(listener: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_input_is_rejected_atomically_with_field_path() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let before = site.status().await.unwrap().revision;
+    let before = playground.status().await.unwrap().revision;
     let long = "n".repeat(254);
     let rows = [
         ("malformed YAML", "type: Mesh\nname: [\n".to_owned(), vec!["line"]),
@@ -45,7 +45,7 @@ async fn invalid_input_is_rejected_atomically_with_field_path() {
         ),
     ];
     for (case, document, fragments) in rows {
-        let error = site.apply(&document).await.unwrap_err().to_string();
+        let error = playground.apply(&document).await.unwrap_err().to_string();
         for fragment in fragments {
             assert!(
                 error.contains(fragment),
@@ -54,29 +54,29 @@ async fn invalid_input_is_rejected_atomically_with_field_path() {
         }
     }
     assert_eq!(
-        site.status().await.unwrap().revision,
+        playground.status().await.unwrap().revision,
         before,
         "nothing must be stored"
     );
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Covers the only exit code in decision 008 that does not depend on propagation status: nothing
 /// was stored.
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_write_exits_with_1_despite_wait() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let before = site.status().await.unwrap().revision;
+    let before = playground.status().await.unwrap().revision;
     let apply = ["apply", "-f", "-", "--wait=30s"];
     let invalid = gateway_with("{port: 0, protocol: HTTP}");
-    let output = expect_exit_code(1, site.torii(&apply, &invalid).await);
+    let output = expect_exit_code(1, playground.torii(&apply, &invalid).await);
     assert!(output.contains("conf.listeners[0].port"), "{output}");
-    assert_eq!(site.status().await.unwrap().revision, before);
+    assert_eq!(playground.status().await.unwrap().revision, before);
 
-    site.global(0).unwrap().stop().await;
+    playground.global(0).unwrap().stop().await;
     let valid = gateway_with("{port: 1, protocol: HTTP}");
-    expect_exit_code(1, site.torii(&apply, &valid).await);
-    site.stop().await;
+    expect_exit_code(1, playground.torii(&apply, &valid).await);
+    playground.stop().await;
 }

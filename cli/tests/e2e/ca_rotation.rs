@@ -11,7 +11,7 @@ use torii_local::{Playground, wait_until};
 use torii_proto::torii::peer::v1::RaftRequest;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
 
-use crate::leader::document;
+use crate::leader::route_document;
 use crate::members::wait_for_members;
 use crate::peers::served_certificate;
 use crate::{DEADLINE, without_envoy};
@@ -21,8 +21,8 @@ const ROTATE: [&str; 3] = ["global", "ca", "--rotate"];
 const PRINT_BUNDLE: [&str; 3] = ["global", "ca", "--bundle"];
 
 /// Returns whether a client that trusts only the PEM bundle `ca` can connect to the node.
-async fn can_connect(site: &Playground, node: usize, ca: &str) -> bool {
-    let address = site.layout().node_address(node);
+async fn can_connect(playground: &Playground, node: usize, ca: &str) -> bool {
+    let address = playground.layout().node_address(node);
     let client = RestClient::new(&ControlPlaneTarget {
         addresses: vec![format!("https://{address}:5682/").parse().unwrap()],
         ca: ca.to_owned(),
@@ -37,14 +37,14 @@ async fn can_connect(site: &Playground, node: usize, ca: &str) -> bool {
 
 /// Returns whether the first node's peer port accepts a member certificate forged with the key of
 /// `ca`.
-async fn accepts_peer_certificate(site: &Playground, ca: &Ca, trusted: &str) -> bool {
+async fn accepts_peer_certificate(playground: &Playground, ca: &Ca, trusted: &str) -> bool {
     let issued = ca.issue("global-2", ["global-2"], HOUR, torii_runtime::clock::now());
     let issued = issued.unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(trusted))
         .identity(Identity::from_pem(issued.certificate_pem, issued.key_pem))
-        .domain_name(site.layout().node_name(0));
-    let address = format!("https://{}:5686", site.layout().node_address(0));
+        .domain_name(playground.layout().node_name(0));
+    let address = format!("https://{}:5686", playground.layout().node_address(0));
     let endpoint = Endpoint::from_shared(address).unwrap();
     let channel = endpoint.tls_config(tls).unwrap().connect_lazy();
     let mut peer = RaftPeerClient::new(channel);
@@ -54,11 +54,11 @@ async fn accepts_peer_certificate(site: &Playground, ca: &Ca, trusted: &str) -> 
 }
 
 /// Rotates the CA during continuous writes, and asserts that every write succeeds.
-async fn rotate_under_writes(site: &Playground) {
-    let mut rotating = Box::pin(site.torii(&ROTATE, ""));
+async fn rotate_under_writes(playground: &Playground) {
+    let mut rotating = Box::pin(playground.torii(&ROTATE, ""));
     for index in 0.. {
-        let next = document("meanwhile", index);
-        let mut applied = Box::pin(site.apply(&next));
+        let next = route_document("meanwhile", index);
+        let mut applied = Box::pin(playground.apply(&next));
         tokio::select! {
             result = &mut rotating => {
                 result.unwrap();
@@ -72,13 +72,19 @@ async fn rotate_under_writes(site: &Playground) {
     }
 }
 
-async fn wait_until_synced(site: &Playground, zone: &str) {
-    let latest = site.status().await.unwrap().revision;
+async fn wait_until_synced(playground: &Playground, zone: &str) {
+    let latest = playground.status().await.unwrap().revision;
     wait_until("the zone is synced", DEADLINE, || async {
-        let status = site.status().await.map_err(|error| error.to_string())?;
+        let status = playground
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         let mut zones = status.zones.iter();
-        let is_synced =
-            zones.any(|it| it.name == zone && it.connected == Some(true) && it.revision >= latest);
+        let is_synced = zones.any(|zone_status| {
+            zone_status.name == zone
+                && zone_status.connected == Some(true)
+                && zone_status.revision >= latest
+        });
         is_synced
             .then_some(())
             .ok_or_else(|| format!("{:?}", status.zones))
@@ -89,28 +95,32 @@ async fn wait_until_synced(site: &Playground, zone: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ca_rotation_survives_node_restarts_and_disconnected_zone() {
-    let mut site = Playground::start(without_envoy().zones(&["east"]))
+    let mut playground = Playground::start(without_envoy().zones(&["east"]))
         .await
         .unwrap();
-    let all = ["global-1", "global-2", "global-3"];
-    wait_for_members(&site, &all).await;
-    let first = site.torii(&PRINT_BUNDLE, "").await.unwrap();
-    assert!(can_connect(&site, 0, &first).await);
-    let read =
-        |name: &str| std::fs::read_to_string(site.layout().cluster_dir().join("ca").join(name));
+    let node_names = ["global-1", "global-2", "global-3"];
+    wait_for_members(&playground, &node_names).await;
+    let initial_bundle = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
+    assert!(can_connect(&playground, 0, &initial_bundle).await);
+    let read = |name: &str| {
+        std::fs::read_to_string(playground.layout().cluster_dir().join("ca").join(name))
+    };
     let initial_ca = Ca::from_pem(&read("ca.crt").unwrap(), &read("ca.key").unwrap()).unwrap();
-    assert!(accepts_peer_certificate(&site, &initial_ca, &first).await);
+    assert!(accepts_peer_certificate(&playground, &initial_ca, &initial_bundle).await);
 
     // Deleting the signing key invalidates the initial admin token, so the rotation does not wait
     // for that token.
-    site.torii(&["tokens", "rotate", "user"], "").await.unwrap();
+    playground
+        .torii(&["tokens", "rotate", "user"], "")
+        .await
+        .unwrap();
     let old_key = ["delete", "globalsecret", "user-token-signing-key-1"];
-    site.torii(&old_key, "").await.unwrap();
+    playground.torii(&old_key, "").await.unwrap();
 
-    let zone = &site.zone("east").unwrap().control_plane;
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.stop().await;
     let short_timeout = ["global", "ca", "--rotate", "--timeout", "5"];
-    let error = site
+    let error = playground
         .torii(&short_timeout, "")
         .await
         .unwrap_err()
@@ -121,16 +131,16 @@ async fn ca_rotation_survives_node_restarts_and_disconnected_zone() {
         !error.contains("token"),
         "the calling user already trusts the new CA: {error}"
     );
-    for node in 0..all.len() {
-        site.global(node).unwrap().restart().await.unwrap();
-        site.global_ready(node).await.unwrap();
+    for node in 0..node_names.len() {
+        playground.global(node).unwrap().restart().await.unwrap();
+        playground.wait_global_ready(node).await.unwrap();
         assert!(
-            can_connect(&site, node, &first).await,
+            can_connect(&playground, node, &initial_bundle).await,
             "the old CA is still valid"
         );
     }
-    wait_for_members(&site, &all).await;
-    let status = site.status().await.unwrap();
+    wait_for_members(&playground, &node_names).await;
+    let status = playground.status().await.unwrap();
     let is_rotation_warning = |warning: &String| warning.contains("CA rotation is in progress");
     assert!(
         status.warnings.iter().any(is_rotation_warning),
@@ -138,56 +148,60 @@ async fn ca_rotation_survives_node_restarts_and_disconnected_zone() {
     );
 
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
-    wait_until_synced(&site, "east").await;
-    rotate_under_writes(&site).await;
+    playground.wait_zone_ready("east").await.unwrap();
+    wait_until_synced(&playground, "east").await;
+    rotate_under_writes(&playground).await;
 
-    let last = site.torii(&PRINT_BUNDLE, "").await.unwrap();
-    assert_eq!(last.matches("BEGIN").count(), 1);
+    let final_bundle = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
+    assert_eq!(final_bundle.matches("BEGIN").count(), 1);
     assert!(
-        !accepts_peer_certificate(&site, &initial_ca, &last).await,
+        !accepts_peer_certificate(&playground, &initial_ca, &final_bundle).await,
         "the old CA key is no longer accepted"
     );
-    for node in 0..all.len() {
-        assert!(can_connect(&site, node, &last).await);
+    for node in 0..node_names.len() {
+        assert!(can_connect(&playground, node, &final_bundle).await);
         assert!(
-            !can_connect(&site, node, &first).await,
+            !can_connect(&playground, node, &initial_bundle).await,
             "the old CA is retired"
         );
     }
     // The zone and the CLI were originally configured with files that contain the old CA.
-    site.apply(&document("after", 1)).await.unwrap();
-    let zone = &site.zone("east").unwrap().control_plane;
+    playground.apply(&route_document("after", 1)).await.unwrap();
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.restart().await.unwrap();
-    site.zone_ready("east").await.unwrap();
-    wait_until_synced(&site, "east").await;
-    for node in 0..all.len() {
-        site.global(node).unwrap().restart().await.unwrap();
-        site.global_ready(node).await.unwrap();
+    playground.wait_zone_ready("east").await.unwrap();
+    wait_until_synced(&playground, "east").await;
+    for node in 0..node_names.len() {
+        playground.global(node).unwrap().restart().await.unwrap();
+        playground.wait_global_ready(node).await.unwrap();
     }
-    wait_for_members(&site, &all).await;
-    site.join().await.unwrap();
-    wait_for_members(&site, &["global-1", "global-2", "global-3", "global-4"]).await;
-    let audit = site.torii(&["audit"], "").await.unwrap();
+    wait_for_members(&playground, &node_names).await;
+    playground.join().await.unwrap();
+    wait_for_members(
+        &playground,
+        &["global-1", "global-2", "global-3", "global-4"],
+    )
+    .await;
+    let audit = playground.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("Config torii-authorities"), "{audit}");
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn single_node_ca_rotation_retires_initial_ca() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let first = site.torii(&PRINT_BUNDLE, "").await.unwrap();
+    let initial_bundle = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
     for name in ["one.example.com", "two.example.com"] {
-        site.torii(&ROTATE, "").await.unwrap();
-        site.global(0).unwrap().set_flag("--san", name);
-        site.global(0).unwrap().restart().await.unwrap();
-        site.global_ready(0).await.unwrap();
-        site.apply(&document("after", 1)).await.unwrap();
-        let trusted = site.torii(&PRINT_BUNDLE, "").await.unwrap();
+        playground.torii(&ROTATE, "").await.unwrap();
+        playground.global(0).unwrap().set_flag("--san", name);
+        playground.global(0).unwrap().restart().await.unwrap();
+        playground.wait_global_ready(0).await.unwrap();
+        playground.apply(&route_document("after", 1)).await.unwrap();
+        let trusted = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
         wait_until("the node certificate has the new SAN", DEADLINE, || async {
-            let node = site.layout().node_address(0).into();
+            let node = playground.layout().node_address(0).into();
             let presented = served_certificate(node, trusted.as_bytes()).await?;
             let has_san = presented.dns_names.iter().any(|san| san == name);
             has_san
@@ -198,8 +212,8 @@ async fn single_node_ca_rotation_retires_initial_ca() {
         .unwrap();
         // A rotation also replaces a lost CA key.
         let delete = ["delete", "globalsecret", "cluster-ca-key"];
-        site.torii(&delete, "").await.unwrap();
+        playground.torii(&delete, "").await.unwrap();
     }
-    assert!(!can_connect(&site, 0, &first).await);
-    site.stop().await;
+    assert!(!can_connect(&playground, 0, &initial_bundle).await);
+    playground.stop().await;
 }

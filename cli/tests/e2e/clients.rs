@@ -33,7 +33,7 @@ async fn clients_work_through_gateway_with_scoped_routes() {
 }
 
 fn is_long() -> bool {
-    std::env::var("TORII_CLIENTS").is_ok_and(|form| form == "long")
+    std::env::var("TORII_CLIENTS").is_ok_and(|mode| mode == "long")
 }
 
 async fn run_cases(zone_arguments: &[&str], long: bool) {

@@ -16,7 +16,7 @@ const ZONES: [&str; 3] = ["east", "west", "north"];
 /// The zones that run the service of mesh `one`, sorted by name.
 const REMOTE_ZONES: [&str; 2] = ["north", "west"];
 /// Template for a mesh with a gateway and routes to its services.
-const MESH: &str = "\
+const MESH_TEMPLATE: &str = "\
 type: Mesh
 name: MESH
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
@@ -40,16 +40,16 @@ conf:
 
 /// A deployment and the additional proxies started in its zones.
 struct MultiZoneFixture {
-    site: Playground,
+    playground: Playground,
     proxies: Vec<Server>,
 }
 
 impl MultiZoneFixture {
     async fn start_proxy(&mut self, zone: &str, name: &str, document: &str) {
-        let index = self.site.zone(zone).unwrap().index;
-        let address = self.site.layout().zone_address(index).to_string();
+        let index = self.playground.zone(zone).unwrap().index;
+        let address = self.playground.layout().zone_address(index).to_string();
         let document = document.replace("LOCAL_IP", &address);
-        let started = self.site.proxy(zone, name, &document).await;
+        let started = self.playground.proxy(zone, name, &document).await;
         self.proxies.push(started.unwrap());
     }
 
@@ -92,8 +92,11 @@ impl MultiZoneFixture {
     ///
     /// Panics if a response comes from the other mesh's service, even if other requests fail.
     async fn responding_zones(&self, zone: &str) -> Result<BTreeSet<String>, String> {
-        let index = self.site.zone(zone).unwrap().index;
-        let url = format!("http://{}:8095/", self.site.layout().zone_address(index));
+        let index = self.playground.zone(zone).unwrap().index;
+        let url = format!(
+            "http://{}:8095/",
+            self.playground.layout().zone_address(index)
+        );
         let allowed: &[&str] = if zone == "east" {
             &REMOTE_ZONES
         } else {
@@ -101,7 +104,7 @@ impl MultiZoneFixture {
         };
         let (mut found, mut failed) = (BTreeSet::new(), None);
         for _ in 0..30 {
-            match self.site.probe().get(&url, None).await {
+            match self.playground.probe().get(&url, None).await {
                 Ok(response) if response.status == 200 => {
                     let body = response.body;
                     assert!(
@@ -140,7 +143,7 @@ impl MultiZoneFixture {
     /// zone east has acknowledged any resulting change.
     async fn wait_for_north_disconnected(&self) {
         wait_until("zone north is disconnected", DEADLINE, || async {
-            let status = self.site.status().await;
+            let status = self.playground.status().await;
             let status = status.map_err(|error| error.to_string())?;
             let zone = |name| status.zones.iter().find(|zone| zone.name == name).unwrap();
             let (north, east) = (zone("north"), zone("east"));
@@ -158,14 +161,14 @@ impl MultiZoneFixture {
 async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
     let Some(options) = with_envoy() else { return };
     let mut fixture = MultiZoneFixture {
-        site: Playground::start(options.nodes(1).zones(&ZONES))
+        playground: Playground::start(options.nodes(1).zones(&ZONES))
             .await
             .unwrap(),
         proxies: Vec::new(),
     };
     for mesh in ["one", "two"] {
-        let resources = MESH.replace("MESH", mesh);
-        fixture.site.apply(&resources).await.unwrap();
+        let resources = MESH_TEMPLATE.replace("MESH", mesh);
+        fixture.playground.apply(&resources).await.unwrap();
     }
     for zone in ZONES {
         fixture.start_ingress(zone).await;
@@ -213,7 +216,7 @@ async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
         .await;
 
     // Freeze a zone control plane. Its proxies keep serving.
-    let north = &fixture.site.zone("north").unwrap().control_plane;
+    let north = &fixture.playground.zone("north").unwrap().control_plane;
     north.freeze(true).await;
     fixture.wait_for_north_disconnected().await;
     fixture
@@ -221,11 +224,11 @@ async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
         .await;
 
     // Also stop the global control plane, and restart a zone without it.
-    fixture.site.global(0).unwrap().stop().await;
-    let east = &fixture.site.zone("east").unwrap().control_plane;
+    fixture.playground.global(0).unwrap().stop().await;
+    let east = &fixture.playground.zone("east").unwrap().control_plane;
     east.restart().await.unwrap();
     let proxies = ["gateway-one", "to-east", "shelf-two-east"];
-    wait_for_reconnect(&fixture.site, "east", &proxies).await;
+    wait_for_reconnect(&fixture.playground, "east", &proxies).await;
     fixture
         .assert_traffic_unchanged("without the global control plane")
         .await;
@@ -234,5 +237,5 @@ async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
         proxy.kill9().await;
     }
     ingress.kill9().await;
-    fixture.site.stop().await;
+    fixture.playground.stop().await;
 }

@@ -70,29 +70,30 @@ async fn gateway_shutdown_interrupts_no_requests() {
     let Some(options) = with_envoy() else { return };
     let mut options = options.nodes(1).zones(&[ZONE]);
     options.apps = false;
-    let site = Playground::start(options).await.unwrap();
-    let address = site.layout().zone_address(0);
+    let playground = Playground::start(options).await.unwrap();
+    let address = playground.layout().zone_address(0);
     start_application(SocketAddr::from((address, 5000))).await;
     let app = format!(
         "type: Dataplane\nmesh: default\nname: app\nnetworking: {{address: {address}, inbound: [{{port: 5000, tags: \
          {{kuma.io/service: demo-app_kuma-demo_svc_5000, kuma.io/protocol: http}}}}]}}"
     );
-    site.torii_in(ZONE, &["apply", "-f", "-"], &app)
+    playground
+        .torii_in(ZONE, &["apply", "-f", "-"], &app)
         .await
         .unwrap();
-    let gateway = site.gateway(ZONE).unwrap();
+    let gateway = playground.gateway(ZONE).unwrap();
     // Listeners close after half the drain time and reset connections that are not yet accepted.
     // Clients must have stopped by then.
     gateway.set_flag("--drain-time", "60s");
     gateway.restart().await.unwrap();
     wait_until("the gateway serves requests", DEADLINE, || async {
-        let response = site.request(ZONE, "/").await?;
+        let response = playground.request(ZONE, "/").await?;
         (response.status == 200).then_some(()).ok_or(response.body)
     })
     .await
     .unwrap();
 
-    let url = site.layout().gateway_url(0);
+    let url = playground.layout().gateway_url(0);
     let clients: Vec<_> = (0..4)
         .map(|_| tokio::spawn(run_client(url.clone())))
         .collect();
@@ -103,7 +104,9 @@ async fn gateway_shutdown_interrupts_no_requests() {
         })
         .collect();
     wait_until("the slow requests are in flight", DEADLINE, || async {
-        let stats = site.envoy(ZONE, "/stats?filter=upstream_rq_active").await;
+        let stats = playground
+            .envoy_admin(ZONE, "/stats?filter=upstream_rq_active")
+            .await;
         let stats = stats.map_err(|error| error.to_string())?;
         let in_flight = stats.lines().any(|line| {
             let count = line
@@ -145,51 +148,53 @@ async fn gateway_shutdown_interrupts_no_requests() {
         log.contains("draining Envoy") && !log.contains("interrupting in-flight requests"),
         "{log}"
     );
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&[ZONE]))
+    let playground = Playground::start(options.nodes(1).zones(&[ZONE]))
         .await
         .unwrap();
-    let gateway = site.gateway(ZONE).unwrap();
+    let gateway = playground.gateway(ZONE).unwrap();
     let name = gateway.name().to_owned();
     let (document, file) = (format!("{name}.yaml"), format!("{name}.token"));
-    let document = site.layout().file(&document).display().to_string();
-    let file = site.layout().file(&file);
+    let document = playground.layout().file(&document).display().to_string();
+    let file = playground.layout().file(&file);
     let token = async |valid_for: &str| {
         let mut arguments = vec!["generate", "dataplane-token", "--dataplane-file", &document];
         arguments.extend(["--valid-for", valid_for]);
-        site.torii_in(ZONE, &arguments, "").await.unwrap()
+        playground.torii_in(ZONE, &arguments, "").await.unwrap()
     };
     let short = token("15s").await;
     std::fs::write(&file, &short).unwrap();
     gateway.restart().await.unwrap();
-    site.apply_and_wait(&route_with_header("x-change", "one"))
+    playground
+        .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
-    wait_for_change_header(&site, "the first change is served", "one").await;
-    let dump = site.envoy(ZONE, "/config_dump").await.unwrap();
+    wait_for_change_header(&playground, "the first change is served", "one").await;
+    let dump = playground.envoy_admin(ZONE, "/config_dump").await.unwrap();
     assert!(dump.contains("ads_cluster") && !dump.contains(short.trim()));
 
     let pid = gateway.id().await;
     std::fs::write(&file, token("720h").await).unwrap();
     tokio::time::sleep(Duration::from_secs(16)).await;
     // Restart the zone, as in an upgrade, so that every proxy must authenticate again.
-    let zone = &site.zone(ZONE).unwrap().control_plane;
+    let zone = &playground.zone(ZONE).unwrap().control_plane;
     zone.restart().await.unwrap();
-    site.zone_ready(ZONE).await.unwrap();
-    site.apply(&route_with_header("x-change", "two"))
+    playground.wait_zone_ready(ZONE).await.unwrap();
+    playground
+        .apply(&route_with_header("x-change", "two"))
         .await
         .unwrap();
     wait_for_change_header(
-        &site,
+        &playground,
         "a change is served after the old token expires",
         "two",
     )
     .await;
     assert_eq!(gateway.id().await, pid, "the gateway must not restart");
-    site.stop().await;
+    playground.stop().await;
 }

@@ -17,8 +17,8 @@ use torii_system_tests::support::binary;
 const SECOND_PORT: u16 = 5001;
 
 /// Starts a second instance of the demo application, which runs until the child is dropped.
-async fn start_second_instance(site: &Playground) -> Child {
-    let address = site.layout().zone_address(0);
+async fn start_second_instance(playground: &Playground) -> Child {
+    let address = playground.layout().zone_address(0);
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: app-two\nnetworking:\n  address: {address}\n  inbound:\n  - port: {SECOND_PORT}\n    \
          tags: {{kuma.io/service: demo-app_kuma-demo_svc_5000, kuma.io/protocol: http}}\n"
@@ -31,7 +31,8 @@ async fn start_second_instance(site: &Playground) -> Child {
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    site.torii_in("east", &["apply", "-f", "-"], &dataplane)
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &dataplane)
         .await
         .unwrap();
     server
@@ -40,7 +41,7 @@ async fn start_second_instance(site: &Playground) -> Child {
 /// Sends requests to the gateway in zone `east` until the output of `command` contains `expected`,
 /// and returns that output.
 pub(crate) async fn wait_for_output(
-    site: &Playground,
+    playground: &Playground,
     zone: Option<&str>,
     command: &[&str],
     expected: &str,
@@ -48,11 +49,11 @@ pub(crate) async fn wait_for_output(
     wait_until(expected, DEADLINE, || async {
         for _ in 0..6 {
             // The request may fail if it is routed to the unreachable endpoint.
-            let _ = site.request("east", "/").await;
+            let _ = playground.request("east", "/").await;
         }
         let output = match zone {
-            Some(zone) => site.torii_in(zone, command, "").await,
-            None => site.torii(command, "").await,
+            Some(zone) => playground.torii_in(zone, command, "").await,
+            None => playground.torii(command, "").await,
         };
         let output = output.map_err(|error| error.to_string())?;
         if output.contains(expected) {
@@ -68,38 +69,43 @@ pub(crate) async fn wait_for_output(
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_endpoint_is_reported_until_it_recovers() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let _second = start_second_instance(&site).await;
+    let _second = start_second_instance(&playground).await;
     let explain = ["explain", "http://foo.example.com:8080/"];
-    let explanation =
-        wait_for_output(&site, Some("east"), &explain, " reachable; last report").await;
+    let explanation = wait_for_output(
+        &playground,
+        Some("east"),
+        &explain,
+        " reachable; last report",
+    )
+    .await;
     assert!(
         explanation.contains("2 endpoints registered"),
         "{explanation}"
     );
 
-    let app = site.zone("east").unwrap().app.as_ref().unwrap();
+    let app = playground.zone("east").unwrap().app.as_ref().unwrap();
     app.kill9().await;
-    let status = wait_for_output(&site, None, &["status"], "is unreachable").await;
+    let status = wait_for_output(&playground, None, &["status"], "is unreachable").await;
     let line = status.lines().find(|line| line.contains("is unreachable"));
     let line = line.unwrap();
-    for part in [
+    for fragment in [
         "problem: zone east, default/gateway-east: Dataplane default/app-east: ",
         ":5000 of service demo-app_kuma-demo_svc_5000 ",
         "(1 of 2 endpoints): check that the application is running",
     ] {
-        assert!(line.contains(part), "{part}: {line}");
+        assert!(line.contains(fragment), "{fragment}: {line}");
     }
-    wait_for_output(&site, Some("east"), &explain, "unreachable since").await;
-    let checked = site.torii(&["status", "--check"], "").await;
+    wait_for_output(&playground, Some("east"), &explain, "unreachable since").await;
+    let checked = playground.torii(&["status", "--check"], "").await;
     let exits_with_3 = |error: &PlaygroundError| matches!(error, PlaygroundError::Command { status, .. } if status.ends_with(" 3"));
     assert!(checked.as_ref().is_err_and(exits_with_3), "{checked:?}");
 
     app.start().await.unwrap();
-    wait_for_output(&site, None, &["status", "--check"], "gateway-east").await;
-    site.stop().await;
+    wait_for_output(&playground, None, &["status", "--check"], "gateway-east").await;
+    playground.stop().await;
 }
 
 /// Service name, gateway port and backend port. Client connections reveal that the first service is
@@ -140,11 +146,11 @@ fn tcp_dataplanes(address: Ipv4Addr) -> String {
 /// Connects to the first TCP service until the output of `command` on the global control plane
 /// matches, and returns that output.
 async fn wait_for_status(
-    site: &Playground,
+    playground: &Playground,
     command: &[&str],
     matches: impl Fn(&str) -> bool,
 ) -> String {
-    let address = site.layout().zone_address(0);
+    let address = playground.layout().zone_address(0);
     wait_until(
         "status reports the expected endpoint health",
         DEADLINE,
@@ -155,7 +161,7 @@ async fn wait_for_status(
                 // Wait for the gateway or the server to close the connection.
                 let _ = client.read(&mut [0; 16]).await;
             }
-            let output = site.torii(command, "").await;
+            let output = playground.torii(command, "").await;
             let output = output.map_err(|error| error.to_string())?;
             if matches(&output) {
                 Ok(output)
@@ -173,23 +179,24 @@ async fn wait_for_status(
 #[tokio::test(flavor = "multi_thread")]
 async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = site.layout().zone_address(0);
-    site.torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
+    let address = playground.layout().zone_address(0);
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
         .await
         .unwrap();
-    site.apply_and_wait(&tcp_resources()).await.unwrap();
+    playground.apply_and_wait(&tcp_resources()).await.unwrap();
     let unhealthy = [
         format!("{address}:6379 of service redis is unreachable since"),
         format!("{address}:6380 of service cache is failing health checks since"),
     ];
     let reports_both = |output: &str| unhealthy.iter().all(|expected| output.contains(expected));
-    let output = wait_for_status(&site, &["status"], reports_both).await;
+    let output = wait_for_status(&playground, &["status"], reports_both).await;
     assert!(output.contains("(its only endpoint)"), "{output}");
     let change = route_with_header("x-change", "with unhealthy endpoints");
-    let waited = site
+    let waited = playground
         .torii(&["apply", "-f", "-", "--wait=60s"], &change)
         .await;
     assert!(reports_both(&expect_exit_code(3, waited)));
@@ -200,11 +207,11 @@ async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
             while listener.accept().await.is_ok() {}
         })
     });
-    wait_for_status(&site, &["status", "--check"], |_| true).await;
+    wait_for_status(&playground, &["status", "--check"], |_| true).await;
     for server in servers {
         server.abort();
     }
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Envoy discards what a new cluster counted before its first load report, including the successful
@@ -212,14 +219,15 @@ async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
 #[tokio::test(flavor = "multi_thread")]
 async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = site.layout().zone_address(0);
-    site.torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
+    let address = playground.layout().zone_address(0);
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
         .await
         .unwrap();
-    site.apply_and_wait(&tcp_resources()).await.unwrap();
+    playground.apply_and_wait(&tcp_resources()).await.unwrap();
     let [(_, gateway_port, backend_port), _] = TCP_SERVICES;
     for _ in 0..3 {
         let mut client = TcpStream::connect((address, gateway_port)).await.unwrap();
@@ -232,7 +240,7 @@ async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     // No further connections are made. Once the other service is reported, a load report has been
     // processed.
     wait_until("a load report is processed", DEADLINE, || async {
-        let output = site.torii(&["status"], "").await;
+        let output = playground.torii(&["status"], "").await;
         let output = output.map_err(|error| error.to_string())?;
         let is_expected =
             output.contains("is failing health checks") && !output.contains("is unreachable");
@@ -240,5 +248,5 @@ async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }

@@ -25,29 +25,29 @@ use crate::{with_envoy, without_envoy};
 
 /// Starts a deployment with one zone, `east`, and the services that most examples use. Returns
 /// `None` if Envoy is not installed.
-async fn start_site() -> Option<(Playground, ExampleRunner)> {
+async fn start_playground() -> Option<(Playground, ExampleRunner)> {
     let options = with_envoy()?;
     let envoy = options.envoy.clone().unwrap();
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let mut runner = ExampleRunner::new(&site, &envoy);
+    let mut runner = ExampleRunner::new(&playground, &envoy);
     runner.run_example("services").await;
-    Some((site, runner))
+    Some((playground, runner))
 }
 
-pub(crate) async fn stop_site(site: Playground, runner: ExampleRunner) {
+pub(crate) async fn stop_playground(playground: Playground, runner: ExampleRunner) {
     runner.stop().await;
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rest_api_docs_examples_match_output() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[])).await;
-    let site = site.unwrap();
-    let mut runner = ExampleRunner::new(&site, Path::new("envoy"));
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[])).await;
+    let playground = playground.unwrap();
+    let mut runner = ExampleRunner::new(&playground, Path::new("envoy"));
     runner.run_page("docs/reference/rest-api.md").await;
-    stop_site(site, runner).await;
+    stop_playground(playground, runner).await;
 }
 
 #[test]

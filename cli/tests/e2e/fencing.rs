@@ -8,17 +8,18 @@ use crate::{DEADLINE, wait_for_change_header, with_envoy};
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_fences_empty_global_until_accepted() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let node = site.global(0).unwrap();
+    let node = playground.global(0).unwrap();
     // Advance the revision past that of an empty global control plane, so that the zone can detect
     // the rollback.
     for _ in 0..3 {
-        site.apply_and_wait(&route_with_header("x-change", "one"))
+        playground
+            .apply_and_wait(&route_with_header("x-change", "one"))
             .await
             .unwrap();
-        site.apply_and_wait(&route()).await.unwrap();
+        playground.apply_and_wait(&route()).await.unwrap();
     }
     // The operator has a copy of the dataplane token signing key.
     let key = [
@@ -28,20 +29,20 @@ async fn zone_fences_empty_global_until_accepted() {
         "-o",
         "yaml",
     ];
-    let key = site.torii(&key, "").await.unwrap();
+    let key = playground.torii(&key, "").await.unwrap();
     node.stop().await;
-    reinitialize_cluster(&site).await;
+    reinitialize_cluster(&playground).await;
     node.start().await.unwrap();
-    site.global_ready(0).await.unwrap();
+    playground.wait_global_ready(0).await.unwrap();
     // The zone token signing key was lost with the data, so the zone needs a new token.
-    let token = site
+    let token = playground
         .torii(&["generate", "zone-token", "--zone", "east"], "")
         .await
         .unwrap();
-    std::fs::write(site.layout().file("east.token"), token).unwrap();
+    std::fs::write(playground.layout().file("east.token"), token).unwrap();
 
     wait_until("the zone reports a fence reason", DEADLINE, || async {
-        let status = site
+        let status = playground
             .zone_client("east")
             .unwrap()
             .status()
@@ -53,33 +54,40 @@ async fn zone_fences_empty_global_until_accepted() {
     .await
     .unwrap();
     for _ in 0..20 {
-        let response = site.request("east", "/").await.unwrap();
+        let response = playground.request("east", "/").await.unwrap();
         assert_eq!(
             (response.status.as_u16(), response.body.as_str()),
             (200, "east")
         );
     }
     // Fencing survives a zone restart.
-    site.zone("east")
+    playground
+        .zone("east")
         .unwrap()
         .control_plane
         .restart()
         .await
         .unwrap();
-    site.zone_ready("east").await.unwrap();
+    playground.wait_zone_ready("east").await.unwrap();
     assert_eq!(
-        site.request("east", "/").await.unwrap().status.as_u16(),
+        playground
+            .request("east", "/")
+            .await
+            .unwrap()
+            .status
+            .as_u16(),
         200
     );
 
     // The operator reapplies all resources and then accepts the new global control plane.
     let documents = [key, gateway(), route()].join("\n---\n");
-    site.apply(&documents).await.unwrap();
-    site.torii_in("east", &["zone", "accept-global"], "")
+    playground.apply(&documents).await.unwrap();
+    playground
+        .torii_in("east", &["zone", "accept-global"], "")
         .await
         .unwrap();
     wait_until("the zone syncs again", DEADLINE, || async {
-        let status = site
+        let status = playground
             .zone_client("east")
             .unwrap()
             .status()
@@ -93,41 +101,49 @@ async fn zone_fences_empty_global_until_accepted() {
     .await
     .unwrap();
     assert_eq!(
-        site.request("east", "/").await.unwrap().status.as_u16(),
+        playground
+            .request("east", "/")
+            .await
+            .unwrap()
+            .status
+            .as_u16(),
         200
     );
     // The new revisions are lower than those that Envoy has acknowledged, so Envoy has to reconnect
     // to receive them.
-    site.apply(&route_with_header("x-change", "after"))
+    playground
+        .apply(&route_with_header("x-change", "after"))
         .await
         .unwrap();
     wait_for_change_header(
-        &site,
+        &playground,
         "a change from the new global control plane is served",
         "after",
     )
     .await;
-    site.apply_and_wait(&route_with_header("x-change", "last"))
+    playground
+        .apply_and_wait(&route_with_header("x-change", "last"))
         .await
         .unwrap();
-    let response = site.request("east", "/").await.unwrap();
+    let response = playground.request("east", "/").await.unwrap();
     assert_eq!(
         response.header("x-change"),
         "last",
         "the change must be served when --wait returns"
     );
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Simulates losing the only node's disk: creates a new cluster in its place, with the same CA.
-async fn reinitialize_cluster(site: &Playground) {
-    let (layout, name) = (site.layout(), "global-1");
+async fn reinitialize_cluster(playground: &Playground) {
+    let (layout, name) = (playground.layout(), "global-1");
     std::fs::remove_dir_all(layout.data_dir(name).join("store")).unwrap();
     let out = layout.cluster_dir();
     std::fs::remove_dir_all(out.join(name)).unwrap();
     let node = format!("{name}={}", layout.node_address(0));
     let init = ["global", "init", "--context", "recreated", "--node", &node];
-    site.torii(&[&init[..], &["--out", out.to_str().unwrap()]].concat(), "")
+    playground
+        .torii(&[&init[..], &["--out", out.to_str().unwrap()]].concat(), "")
         .await
         .unwrap();
 }

@@ -35,30 +35,32 @@ conf:
 #[tokio::test(flavor = "multi_thread")]
 async fn route_is_served_updated_and_deleted() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let response = site.request("east", "/").await.unwrap();
+    let response = playground.request("east", "/").await.unwrap();
     assert_eq!(
         (response.status.as_u16(), response.body.as_str()),
         (200, "east")
     );
 
-    site.apply_and_wait(&route_with_header("x-change", "one"))
+    playground
+        .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
-    let response = site.request("east", "/").await.unwrap();
+    let response = playground.request("east", "/").await.unwrap();
     assert_eq!(
         response.header("x-change"),
         "one",
         "the change must be served when --wait returns"
     );
 
-    site.torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
+    playground
+        .torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
         .await
         .unwrap();
     wait_until("the route returns 404", DEADLINE, || async {
-        let response = site.request("east", "/").await?;
+        let response = playground.request("east", "/").await?;
         (response.status.as_u16() == 404)
             .then_some(())
             .ok_or_else(|| format!("{}", response.status))
@@ -66,29 +68,34 @@ async fn route_is_served_updated_and_deleted() {
     .await
     .unwrap();
 
-    site.torii(&["delete", "meshgateway", "edge-gateway"], "")
+    playground
+        .torii(&["delete", "meshgateway", "edge-gateway"], "")
         .await
         .unwrap();
     wait_until("the listener is closed", DEADLINE, || async {
-        match site.request("east", "/").await {
+        match playground.request("east", "/").await {
             Err(_) => Ok(()),
             Ok(response) => Err(format!("{}", response.status)),
         }
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_service_returns_503_and_is_reported_in_status() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.apply_and_wait(UNKNOWN_SERVICE_ROUTE).await.unwrap();
+    playground
+        .apply_and_wait(UNKNOWN_SERVICE_ROUTE)
+        .await
+        .unwrap();
     assert_eq!(
-        site.request("east", "/unknown")
+        playground
+            .request("east", "/unknown")
             .await
             .unwrap()
             .status
@@ -96,7 +103,12 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
         503
     );
     assert_eq!(
-        site.request("east", "/").await.unwrap().status.as_u16(),
+        playground
+            .request("east", "/")
+            .await
+            .unwrap()
+            .status
+            .as_u16(),
         200,
         "other routes must still be served"
     );
@@ -104,7 +116,10 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
         "status reports the route and the service",
         DEADLINE,
         || async {
-            let status = site.status().await.map_err(|error| error.to_string())?;
+            let status = playground
+                .status()
+                .await
+                .map_err(|error| error.to_string())?;
             let problems: Vec<_> = status
                 .zones
                 .into_iter()
@@ -122,17 +137,17 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
     )
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn envoy_nack_is_reported_and_other_updates_still_apply() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let conflicting = format!("{}{}", gateway().trim_end(), CONFLICTING_LISTENER);
-    let error = site
+    let error = playground
         .torii(&["apply", "-f", "-", "--wait=30s"], &conflicting)
         .await
         .unwrap_err()
@@ -143,15 +158,21 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
     );
 
     assert_eq!(
-        site.request("east", "/").await.unwrap().status.as_u16(),
+        playground
+            .request("east", "/")
+            .await
+            .unwrap()
+            .status
+            .as_u16(),
         200,
         "the valid listener must keep serving"
     );
-    site.apply(&route_with_header("x-change", "after"))
+    playground
+        .apply(&route_with_header("x-change", "after"))
         .await
         .unwrap();
-    wait_for_change_header(&site, "a route change is still served", "after").await;
-    let status = site.status().await.unwrap();
+    wait_for_change_header(&playground, "a route change is still served", "after").await;
+    let status = playground.status().await.unwrap();
     let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
     assert!(
         proxies
@@ -160,8 +181,8 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
         "{proxies:?}"
     );
 
-    site.apply_and_wait(&gateway()).await.unwrap();
-    let status = site.status().await.unwrap();
+    playground.apply_and_wait(&gateway()).await.unwrap();
+    let status = playground.status().await.unwrap();
     assert!(
         status
             .zones
@@ -170,5 +191,5 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
             .all(|proxy| proxy.state == ProxyState::Acknowledged),
         "{status:?}"
     );
-    site.stop().await;
+    playground.stop().await;
 }

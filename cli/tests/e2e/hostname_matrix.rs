@@ -75,34 +75,40 @@ const CROSS_MESH_HOSTNAMES: [(&str, &str); 2] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_client_types_reach_all_hostname_types() {
-    const NAME: &str = "hostname_matrix::all_client_types_reach_all_hostname_types";
-    const INSIDE: &str = "TORII_TEST_INSIDE";
-    if std::env::var_os(INSIDE).is_some() {
+    const TEST_NAME: &str = "hostname_matrix::all_client_types_reach_all_hostname_types";
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
+    if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
         run_matrix().await;
         return;
     }
     let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
         return;
     };
-    rerun_in_namespace(NAME, INSIDE, &envoy);
+    rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
 /// Starts a proxy that stands in for a remote host. Local traffic is not redirected to it.
-async fn start_remote_proxy(site: &Playground, zone: &str, name: &str, document: &str) -> Server {
-    let index = site.zone(zone).unwrap().index;
-    let address = site.layout().zone_address(index).to_string();
+async fn start_remote_proxy(
+    playground: &Playground,
+    zone: &str,
+    name: &str,
+    document: &str,
+) -> Server {
+    let index = playground.zone(zone).unwrap().index;
+    let address = playground.layout().zone_address(index).to_string();
     let document = document.replace("LOCAL_IP", &address);
-    site.proxy(zone, name, &document).await.unwrap()
+    playground.proxy(zone, name, &document).await.unwrap()
 }
 
 /// The test body. Runs inside the network namespace.
 async fn run_matrix() {
     start_fake_resolver();
     let options = with_envoy().unwrap().nodes(1).zones(&ZONES);
-    let site = Playground::start(options.without_gateways()).await.unwrap();
-    let west = site.layout().zone_address(1).to_string();
+    let playground = Playground::start(options.without_gateways()).await.unwrap();
+    let west = playground.layout().zone_address(1).to_string();
     let other = hostnames::OTHER_MESH.replace("APP", &west);
-    site.apply(&format!("{MESH}---\n{other}---\n{CONFLICTING_GATEWAY}"))
+    playground
+        .apply(&format!("{MESH}---\n{other}---\n{CONFLICTING_GATEWAY}"))
         .await
         .unwrap();
     let mut servers = Vec::new();
@@ -111,24 +117,25 @@ async fn run_matrix() {
         let document = format!(
             "type: ZoneIngress\nname: {name}\nnetworking: {{address: LOCAL_IP, port: 10001, advertisedAddress: LOCAL_IP, advertisedPort: 10001}}\n"
         );
-        servers.push(start_remote_proxy(&site, zone, &name, &document).await);
+        servers.push(start_remote_proxy(&playground, zone, &name, &document).await);
     }
-    servers.push(start_remote_proxy(&site, "north", "services", SERVICES).await);
+    servers.push(start_remote_proxy(&playground, "north", "services", SERVICES).await);
     let gateway = "type: Dataplane\nmesh: other\nname: xgw\nnetworking: {address: LOCAL_IP, gateway: {type: BUILTIN, tags: {kuma.io/service: xgw}}}\n";
-    servers.push(start_remote_proxy(&site, "west", "xgw", gateway).await);
+    servers.push(start_remote_proxy(&playground, "west", "xgw", gateway).await);
 
     let mut install = Command::new(binary());
     install.args(["install", "transparent-proxy", "--user", "daemon"]);
     run_command(install).unwrap();
     let default_hostnames = MESH_HOSTNAMES.iter().chain(&CROSS_MESH_HOSTNAMES);
     let default_hostnames: Vec<_> = default_hostnames.copied().collect();
-    check_hostnames(&site, "default", CLIENTS[1], &default_hostnames).await;
-    let output = site.torii_in("east", &["get", "hostnames", "backend.mesh"], "");
+    check_hostnames(&playground, "default", CLIENTS[1], &default_hostnames).await;
+    let output = playground.torii_in("east", &["get", "hostnames", "backend.mesh"], "");
     let output = output.await.unwrap();
     let unassigned = output.split("UNASSIGNED").nth(1).unwrap_or_default();
     assert!(unassigned.contains("conflicting"), "{output}");
     let hostnames_in = async |mesh| {
-        site.torii_in("east", &["get", "hostnames", "-m", mesh], "")
+        playground
+            .torii_in("east", &["get", "hostnames", "-m", mesh], "")
             .await
     };
     assert!(
@@ -147,39 +154,39 @@ async fn run_matrix() {
     assert!(error.contains("`torii get meshes`"), "{error}");
     // The gateway's own mesh also has the cross-mesh hostnames, but not those of the default mesh's
     // services.
-    check_hostnames(&site, "other", CLIENTS[0], &CROSS_MESH_HOSTNAMES).await;
-    let proxy = check_hostnames(&site, "default", CLIENTS[0], &default_hostnames).await;
-    check_without_control_planes(&site, &default_hostnames).await;
+    check_hostnames(&playground, "other", CLIENTS[0], &CROSS_MESH_HOSTNAMES).await;
+    let proxy = check_hostnames(&playground, "default", CLIENTS[0], &default_hostnames).await;
+    check_without_control_planes(&playground, &default_hostnames).await;
     drop(proxy);
     for server in &servers {
         server.kill9().await;
     }
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Stops the global control plane, the services' zone and the client's zone, then restarts the
 /// last. After each step, every hostname must work on the first attempt.
-async fn check_without_control_planes(site: &Playground, names: &[(&str, &str)]) {
+async fn check_without_control_planes(playground: &Playground, names: &[(&str, &str)]) {
     let assert_all_reachable = |when: &str| {
         for (name, zone) in names {
             let response = curl(&format!("http://{name}/"));
             assert_eq!(response.trim(), *zone, "{name} {when}");
         }
     };
-    let [east, north] = ["east", "north"].map(|zone| &site.zone(zone).unwrap().control_plane);
-    for control_plane in [site.global(0).unwrap(), north, east] {
+    let [east, north] = ["east", "north"].map(|zone| &playground.zone(zone).unwrap().control_plane);
+    for control_plane in [playground.global(0).unwrap(), north, east] {
         control_plane.stop().await;
         assert_all_reachable(&format!("without {}", control_plane.name()));
     }
     east.start().await.unwrap();
-    wait_for_reconnect(site, "east", &["default/client"]).await;
+    wait_for_reconnect(playground, "east", &["default/client"]).await;
     assert_all_reachable("after the zone restarted without the global control plane");
 }
 
 /// Starts a sidecar of type `client` and checks the hostnames through it. Returns the sidecar,
 /// which runs until dropped, and its directory.
 async fn check_hostnames(
-    site: &Playground,
+    playground: &Playground,
     mesh: &str,
     client: &str,
     names: &[(&str, &str)],
@@ -189,7 +196,7 @@ async fn check_hostnames(
         "type: Dataplane\nmesh: {mesh}\nname: client\nnetworking:\n  address: LOCAL_IP\n  {client}\n  transparentProxying: \
          {{redirectPortInbound: 15006, redirectPortOutbound: 15001}}\n"
     );
-    let proxy = start_proxy(site, dir.path(), &document).await;
+    let proxy = start_proxy(playground, dir.path(), &document).await;
     for (name, zone) in names {
         let description = format!("{name} is reachable from mesh {mesh} with {client}");
         wait_until(&description, DEADLINE, || async {

@@ -28,7 +28,7 @@ pub(crate) struct HttpsClient {
 }
 
 /// Returns a client for the global REST API with an admin token.
-pub(crate) async fn admin_client(site: &Playground) -> HttpsClient {
+pub(crate) async fn admin_client(playground: &Playground) -> HttpsClient {
     let arguments = [
         "generate",
         "user-token",
@@ -37,9 +37,9 @@ pub(crate) async fn admin_client(site: &Playground) -> HttpsClient {
         "--group",
         "mesh-system:admin",
     ];
-    let token = site.torii(&arguments, "").await.unwrap();
-    let address = (site.layout().node_address(0), 5682);
-    HttpsClient::new(address, &site.layout().global_ca()).bearer(&token)
+    let token = playground.torii(&arguments, "").await.unwrap();
+    let address = (playground.layout().node_address(0), 5682);
+    HttpsClient::new(address, &playground.layout().global_ca()).bearer(&token)
 }
 
 /// A buffered HTTP response.

@@ -11,14 +11,15 @@ const INSPECT: [&str; 6] = ["inspect", "proxy", PROXY, "--config", "-o", "json"]
 #[tokio::test(flavor = "multi_thread")]
 async fn inspected_config_matches_offline_translation() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.apply_and_wait(&route_with_header("x-change", "one"))
+    playground
+        .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
 
-    let inspected = site.torii_in("east", &INSPECT, "").await.unwrap();
+    let inspected = playground.torii_in("east", &INSPECT, "").await.unwrap();
     assert!(inspected.contains("X-Change"), "{inspected}");
     let mut inspected: Value = serde_json::from_str(&inspected).unwrap();
     remove_rate_limit_filters(&mut inspected);
@@ -26,7 +27,7 @@ async fn inspected_config_matches_offline_translation() {
     let mut documents = String::new();
     for kind in ["meshes", "dataplanes", "meshgateways", "meshgatewayroutes"] {
         let get = ["get", kind, "-o", "yaml"];
-        documents += &site.torii_in("east", &get, "").await.unwrap();
+        documents += &playground.torii_in("east", &get, "").await.unwrap();
     }
     let translate = [
         "translate",
@@ -39,14 +40,14 @@ async fn inspected_config_matches_offline_translation() {
         "-o",
         "json",
     ];
-    let translated = site.torii(&translate, &documents).await.unwrap();
+    let translated = playground.torii(&translate, &documents).await.unwrap();
     let translated: Value = serde_json::from_str(&translated).unwrap();
     assert_eq!(inspected, translated);
 
     let absent = ["inspect", "proxy", "default/unknown", "--config"];
-    let error = site.torii_in("east", &absent, "").await.unwrap_err();
+    let error = playground.torii_in("east", &absent, "").await.unwrap_err();
     assert!(error.to_string().contains("default/unknown"), "{error}");
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// The client does not need to know the proxy's zone, or which global node that zone is connected
@@ -54,14 +55,15 @@ async fn inspected_config_matches_offline_translation() {
 #[tokio::test(flavor = "multi_thread")]
 async fn global_forwards_queries_to_proxy_zone() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(3).zones(&["east", "west"]))
+    let playground = Playground::start(options.nodes(3).zones(&["east", "west"]))
         .await
         .unwrap();
-    site.apply_and_wait(&route_with_header("x-change", "one"))
+    playground
+        .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
     for node in 0..3 {
-        let address = format!("https://{}:5682", site.layout().node_address(node));
+        let address = format!("https://{}:5682", playground.layout().node_address(node));
         for zone in ["east", "west"] {
             let proxy = format!("default/gateway-{zone}");
             let inspect = [
@@ -73,20 +75,23 @@ async fn global_forwards_queries_to_proxy_zone() {
                 "--address",
                 &address,
             ];
-            let inspected = site.torii(&inspect, "").await.unwrap();
+            let inspected = playground.torii(&inspect, "").await.unwrap();
             assert!(inspected.contains("X-Change"), "{inspected}");
 
             let explain = ["explain", "http://foo.example.com/", "--zone", zone];
             let explain = [&explain[..], &["--address", &address]].concat();
-            let explained = site.torii(&explain, "").await.unwrap();
+            let explained = playground.torii(&explain, "").await.unwrap();
             assert!(explained.contains(&proxy), "{explained}");
             assert!(explained.contains("edge-gateway-route"), "{explained}");
         }
     }
 
-    let run = async |arguments: &[&str]| site.torii(arguments, "").await;
-    let any = run(&["explain", "http://foo.example.com/"]).await.unwrap();
-    assert!(any.contains("default/gateway-east"), "{any}");
+    let run = async |arguments: &[&str]| playground.torii(arguments, "").await;
+    let explanation = run(&["explain", "http://foo.example.com/"]).await.unwrap();
+    assert!(
+        explanation.contains("default/gateway-east"),
+        "{explanation}"
+    );
     let url = "http://foo.example.com/";
     for (arguments, expected) in [
         (
@@ -106,16 +111,16 @@ async fn global_forwards_queries_to_proxy_zone() {
         let error = run(arguments).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{arguments:?}: {error}");
     }
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Removes the unused rate limit filters and their ECDS resources, which `torii translate` omits.
 fn remove_rate_limit_filters(config: &mut Value) {
     let extensions = config.as_object_mut().unwrap().remove("extensionConfigs");
     let extensions = extensions.expect("the config should have ECDS resources");
-    let manager = "/filterChains/0/filters/0/typedConfig/httpFilters";
+    let http_filters_pointer = "/filterChains/0/filters/0/typedConfig/httpFilters";
     for listener in config["listeners"].as_object_mut().unwrap().values_mut() {
-        let filters = listener.pointer_mut(manager).unwrap();
+        let filters = listener.pointer_mut(http_filters_pointer).unwrap();
         let filters = filters.as_array_mut().unwrap();
         let before = filters.len();
         filters.retain(|filter| extensions.get(filter["name"].as_str().unwrap()).is_none());
@@ -130,18 +135,19 @@ const SECRET: &str = include_str!("../translate/cases/common/secrets.yaml");
 #[tokio::test(flavor = "multi_thread")]
 async fn inspect_masks_private_keys() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let listener = "    - port: 8443
       protocol: HTTPS
       tls: {mode: TERMINATE, certificates: [{secret: shop}]}
 ";
-    site.apply_and_wait(&format!("{SECRET}---\n{}{listener}", gateway()))
+    playground
+        .apply_and_wait(&format!("{SECRET}---\n{}{listener}", gateway()))
         .await
         .unwrap();
 
-    let inspected = site.torii_in("east", &INSPECT, "").await.unwrap();
+    let inspected = playground.torii_in("east", &INSPECT, "").await.unwrap();
     assert!(!inspected.contains("PRIVATE KEY"), "{inspected}");
     let inspected: Value = serde_json::from_str(&inspected).unwrap();
     let certificate = &inspected["secrets"]["cert.rsa:secret:shop"]["tlsCertificate"];
@@ -149,5 +155,5 @@ async fn inspect_masks_private_keys() {
     let chain = certificate["certificateChain"]["inlineString"].to_string();
     assert!(chain.contains("BEGIN CERTIFICATE"), "{chain}");
     assert!(inspected["listeners"]["edge-gateway:HTTPS:8443"].is_object());
-    site.stop().await;
+    playground.stop().await;
 }

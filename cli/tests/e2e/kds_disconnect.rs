@@ -30,11 +30,11 @@ fn all_routes(version: u64) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kds_disconnect_never_deletes_existing_resources() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    site.apply(&all_routes(0)).await.unwrap();
-    let node = site.layout().node_address(0);
+    playground.apply(&all_routes(0)).await.unwrap();
+    let node = playground.layout().node_address(0);
     // Use the node's IP address so that its certificate is valid for the proxy.
     let listen = SocketAddr::from((node, 15685));
     let proxy = FaultProxy::start(listen, SocketAddr::from((node, 5685)))
@@ -42,7 +42,7 @@ async fn kds_disconnect_never_deletes_existing_resources() {
         .unwrap();
 
     let dir = tempfile::tempdir().unwrap();
-    let token = site
+    let token = playground
         .torii(&["generate", "zone-token", "--zone", "cut"], "")
         .await
         .unwrap();
@@ -52,13 +52,13 @@ async fn kds_disconnect_never_deletes_existing_resources() {
     let context = data.join("context.yaml");
     let mut zone = tokio::process::Command::new(binary())
         .args(["zone", "run", "--name", "cut", "--address"])
-        .arg(site.layout().zone_address(0).to_string())
+        .arg(playground.layout().zone_address(0).to_string())
         .args([
             "--global-address",
             &format!("grpcs://{listen}"),
             "--global-ca-file",
         ])
-        .arg(site.layout().global_ca())
+        .arg(playground.layout().global_ca())
         .arg("--token-file")
         .arg(&token_file)
         .arg("--data-dir")
@@ -83,7 +83,7 @@ async fn kds_disconnect_never_deletes_existing_resources() {
         proxy.set(ConnectionFault::Cut);
         wait_for_new_connection(&proxy, proxy.accepted()).await;
         proxy.set(ConnectionFault::CutAfter(round * round * 1_237 % 11_987));
-        site.apply(&all_routes(round)).await.unwrap();
+        playground.apply(&all_routes(round)).await.unwrap();
         wait_for_new_connection(&proxy, proxy.accepted() + 1).await;
         let present = route_names(&context).await.unwrap();
         let missing: Vec<_> = expected.difference(&present).collect();
@@ -106,7 +106,7 @@ async fn kds_disconnect_never_deletes_existing_resources() {
         proxy.accepted()
     );
     zone.kill().await.unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Waits until the proxy has accepted more than `connections` connections.

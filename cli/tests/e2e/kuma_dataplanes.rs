@@ -67,7 +67,7 @@ impl FakeZone {
         }
     }
 
-    async fn request(&mut self) -> DeltaDiscoveryRequest {
+    async fn next_request(&mut self) -> DeltaDiscoveryRequest {
         tokio::time::timeout(DEADLINE, self.requests.message())
             .await
             .expect("timed out waiting for a request")
@@ -88,7 +88,7 @@ impl FakeZone {
         let mut subscribed = BTreeSet::new();
         let mut pending_nonces: BTreeMap<String, String> = BTreeMap::new();
         loop {
-            let request = self.request().await;
+            let request = self.next_request().await;
             assert_eq!(request.node.as_ref().unwrap().id, ZONE);
             if request.response_nonce.is_empty() {
                 // The recording predates Torii's subscriptions to opaque kinds. The zone has none
@@ -122,9 +122,9 @@ fn assert_ack(request: &DeltaDiscoveryRequest, nonce: &str) {
     assert_eq!(request.response_nonce, nonce, "{}", request.type_url);
 }
 
-async fn connect(site: &Playground) -> Channel {
-    let node = site.layout().node_address(0);
-    let ca = std::fs::read(site.layout().global_ca()).unwrap();
+async fn connect(playground: &Playground) -> Channel {
+    let node = playground.layout().node_address(0);
+    let ca = std::fs::read(playground.layout().global_ca()).unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(ca))
         .domain_name(node.to_string());
@@ -170,17 +170,19 @@ async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
     };
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let site = Playground::start(options).await.unwrap();
-    let global = admin_client(&site).await;
-    let channel = connect(&site).await;
+    let playground = Playground::start(options).await.unwrap();
+    let global = admin_client(&playground).await;
+    let channel = connect(&playground).await;
 
-    let first = first_responses(&recording);
+    let initial_responses = first_responses(&recording);
     let mut zone = FakeZone::open(&channel).await;
-    let subscribed = zone.serve(&first).await;
+    let subscribed = zone.serve(&initial_responses).await;
     // These kinds were added in Kuma 2.14. A 2.13 zone like this one responds with an empty set
     // (kds §1.6).
     let newer = ["MeshOpenTelemetryBackend", "MeshZoneAddress"];
-    let unknown = subscribed.iter().filter(|kind| !first.contains_key(*kind));
+    let unknown = subscribed
+        .iter()
+        .filter(|kind| !initial_responses.contains_key(*kind));
     assert_eq!(unknown.collect::<Vec<_>>(), newer);
     let items = wait_for_dataplanes(&global, &NAMES).await;
     for item in &items {
@@ -207,10 +209,10 @@ async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
         .collect();
     let [create, remove] = later.try_into().unwrap();
     let nonce = zone.respond(create).await;
-    assert_ack(&zone.request().await, &nonce);
+    assert_ack(&zone.next_request().await, &nonce);
     wait_for_dataplanes(&global, &[NAMES[0], NAMES[1], NAMES[2], CHANGED]).await;
     let nonce = zone.respond(remove).await;
-    assert_ack(&zone.request().await, &nonce);
+    assert_ack(&zone.next_request().await, &nonce);
     wait_for_dataplanes(&global, &NAMES).await;
 
     // Dataplanes remain while the zone is disconnected, and are removed when it reconnects without
@@ -232,7 +234,7 @@ async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
         .last()
         .unwrap();
     let nonce = zone.respond(reregistered).await;
-    assert_ack(&zone.request().await, &nonce);
+    assert_ack(&zone.next_request().await, &nonce);
     wait_for_dataplanes(&global, &[NAMES[2]]).await;
-    site.stop().await;
+    playground.stop().await;
 }

@@ -23,19 +23,20 @@ const ZONE: &str = "east";
 const PROXY: &str = "gw-east";
 
 /// Starts a deployment with a MeshGateway and a route, but no proxy.
-async fn start_site() -> Playground {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[ZONE]))
+async fn start_playground() -> Playground {
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[ZONE]))
         .await
         .unwrap();
-    site.apply(&format!("{}---\n{}", mesh_gateway(), route()))
+    playground
+        .apply(&format!("{}---\n{}", mesh_gateway(), route()))
         .await
         .unwrap();
-    site
+    playground
 }
 
 /// Issues a token for the recorded proxy.
-async fn issue_token(site: &Playground) -> String {
-    let token = site
+async fn issue_token(playground: &Playground) -> String {
+    let token = playground
         .torii_in(
             ZONE,
             &[
@@ -54,10 +55,10 @@ async fn issue_token(site: &Playground) -> String {
 }
 
 /// Returns a client for the zone's data plane port.
-fn xds_port_client(site: &Playground) -> HttpsClient {
+fn xds_port_client(playground: &Playground) -> HttpsClient {
     HttpsClient::new(
-        (site.layout().zone_address(0), 5678),
-        &site.layout().zone_ca(ZONE),
+        (playground.layout().zone_address(0), 5678),
+        &playground.layout().zone_ca(ZONE),
     )
 }
 
@@ -70,37 +71,46 @@ fn recorded_exchange(recording: &[Value]) -> &Value {
 }
 
 /// Returns the recorded Dataplane with this deployment's address and admin port.
-fn recorded_dataplane(recording: &[Value], site: &Playground) -> String {
+fn recorded_dataplane(recording: &[Value], playground: &Playground) -> String {
     let body = &recorded_exchange(recording)["request_body_json"];
     let mut dataplane: Value = serde_json::from_str(text(body, "dataplaneResource")).unwrap();
     let networking = &mut dataplane["networking"];
-    networking["address"] = site.layout().zone_address(0).to_string().into();
-    networking["admin"]["port"] = site.layout().admin_port(0).into();
+    networking["address"] = playground.layout().zone_address(0).to_string().into();
+    networking["admin"]["port"] = playground.layout().admin_port(0).into();
     dataplane.to_string()
 }
 
 /// Returns the recorded bootstrap request with this deployment's token, address and CA certificate.
-fn bootstrap_request(recording: &[Value], site: &Playground, token: &str) -> Value {
+fn bootstrap_request(recording: &[Value], playground: &Playground, token: &str) -> Value {
     let mut body = recorded_exchange(recording)["request_body_json"].clone();
     body["dataplaneToken"] = token.into();
-    body["dataplaneResource"] = recorded_dataplane(recording, site).into();
-    body["caCert"] = std::fs::read_to_string(site.layout().zone_ca(ZONE))
+    body["dataplaneResource"] = recorded_dataplane(recording, playground).into();
+    body["caCert"] = std::fs::read_to_string(playground.layout().zone_ca(ZONE))
         .unwrap()
         .into();
-    body["workdir"] = site.layout().dir.display().to_string().into();
+    body["workdir"] = playground.layout().dir.display().to_string().into();
     body
 }
 
 /// Requests a bootstrap as kuma-dp does. Returns the response and the Envoy bootstrap that it
 /// contains.
-async fn fetch_bootstrap(recording: &[Value], site: &Playground, token: &str) -> (Value, Value) {
-    fetch_bootstrap_with(recording, site, &bootstrap_request(recording, site, token)).await
+async fn fetch_bootstrap(
+    recording: &[Value],
+    playground: &Playground,
+    token: &str,
+) -> (Value, Value) {
+    fetch_bootstrap_with(
+        recording,
+        playground,
+        &bootstrap_request(recording, playground, token),
+    )
+    .await
 }
 
 /// Like [`fetch_bootstrap`], but with a custom request.
 async fn fetch_bootstrap_with(
     recording: &[Value],
-    site: &Playground,
+    playground: &Playground,
     request: &Value,
 ) -> (Value, Value) {
     let recorded = recorded_exchange(recording);
@@ -108,7 +118,7 @@ async fn fetch_bootstrap_with(
         .map(|name| (name, recorded["request_headers"][name][0].as_str().unwrap()))
         .into();
     let body = serde_json::to_string_pretty(request).unwrap();
-    let response = xds_port_client(site)
+    let response = xds_port_client(playground)
         .send("POST", "/bootstrap", &headers, Some(&body))
         .await;
     assert_eq!(response.status, 200, "{}", response.body);
@@ -121,10 +131,10 @@ async fn fetch_bootstrap_with(
 }
 
 /// Starts Envoy as kuma-dp does. The process is killed when the child is dropped.
-fn start_envoy(envoy: &Path, site: &Playground, name: &str, document: &Value) -> Child {
-    let file = site.layout().file(&format!("{name}.yaml"));
+fn start_envoy(envoy: &Path, playground: &Playground, name: &str, document: &Value) -> Child {
+    let file = playground.layout().file(&format!("{name}.yaml"));
     std::fs::write(&file, document.to_string()).unwrap();
-    let log = std::fs::File::create(site.layout().log(name)).unwrap();
+    let log = std::fs::File::create(playground.layout().log(name)).unwrap();
     Command::new(envoy)
         .args(["--disable-hot-restart", "--concurrency", "1"])
         .args(["--log-level", "info", "--config-path"])

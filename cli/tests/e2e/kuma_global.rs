@@ -30,25 +30,25 @@ const ROUTE: &str = "edge-gateway-route-cw479fw85vvw25cx";
 /// Starts the fake global control plane and a zone. The deployment only provides their addresses
 /// and directory.
 async fn start(recording: &[Value]) -> (Playground, FakeKumaGlobal, ZoneProcess) {
-    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let mut address = site.layout().node_address(0).octets();
+    let mut address = playground.layout().node_address(0).octets();
     address[3] = 31;
-    let global = FakeKumaGlobal::start(address.into(), &site.layout().dir, recording).await;
-    let zone = ZoneProcess::start(&site, &global).await;
-    (site, global, zone)
+    let global = FakeKumaGlobal::start(address.into(), &playground.layout().dir, recording).await;
+    let zone = ZoneProcess::start(&playground, &global).await;
+    (playground, global, zone)
 }
 
 /// Checks that the zone has acknowledged every response on the latest stream, except those of the
 /// types in `except`.
-fn all_acknowledged(state: &State, except: &[&str]) -> Result<(), String> {
+fn check_all_acknowledged(state: &State, except: &[&str]) -> Result<(), String> {
     let stream = state.latest_stream()?;
     let missing: Vec<_> = stream
         .sent
         .iter()
         .filter(|response| !except.contains(&response.type_url.as_str()))
-        .filter(|response| !stream.acknowledged(response))
+        .filter(|response| !stream.is_acknowledged(response))
         .map(|response| response.type_url.as_str())
         .collect();
     let subscribed = stream
@@ -67,7 +67,7 @@ async fn zone_syncs_resources_and_changes_from_kuma_global() {
     let Some(recording) = load_recording(RECORDING) else {
         return;
     };
-    let (site, global, zone) = start(&recording).await;
+    let (playground, global, zone) = start(&recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     let gateways = zone.list("meshgateways").await.unwrap();
@@ -77,7 +77,7 @@ async fn zone_syncs_resources_and_changes_from_kuma_global() {
     }
     global
         .wait_for("all responses are acknowledged", |state| {
-            all_acknowledged(state, &[])
+            check_all_acknowledged(state, &[])
         })
         .await;
     {
@@ -115,11 +115,11 @@ async fn zone_syncs_resources_and_changes_from_kuma_global() {
     zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     global
         .wait_for("the changes are acknowledged", |state| {
-            all_acknowledged(state, &[])
+            check_all_acknowledged(state, &[])
         })
         .await;
     drop(zone);
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Asserts that the headers, node, subscriptions and ACKs on the zone's first stream are what Kuma
@@ -178,10 +178,10 @@ async fn deleting_all_gateways_from_kuma_global_requires_approval() {
     let Some(recording) = load_recording(RECORDING) else {
         return;
     };
-    let (site, global, zone) = start(&recording).await;
+    let (playground, global, zone) = start(&recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     global.clear_resources("MeshGateway");
-    global.end(Some(Status::unavailable("the global restarts")));
+    global.close_stream(Some(Status::unavailable("the global restarts")));
     wait_until("status reports the pending approval", DEADLINE, || async {
         let reason = zone.status().await?.zones[0].fence_reason.clone();
         let is_reported = reason.contains("MeshGateway") && reason.contains("accept-global");
@@ -193,7 +193,13 @@ async fn deleting_all_gateways_from_kuma_global_requires_approval() {
         let state = global.state();
         assert_eq!(state.global_to_zone.len(), 2);
         let stream = state.latest_stream().unwrap();
-        assert!(stream.first("MeshGateway").unwrap().resources.is_empty());
+        assert!(
+            stream
+                .first_response("MeshGateway")
+                .unwrap()
+                .resources
+                .is_empty()
+        );
         let ack = stream
             .requests
             .iter()
@@ -211,7 +217,7 @@ async fn deleting_all_gateways_from_kuma_global_requires_approval() {
     zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     global
         .wait_for("the empty response is acknowledged", |state| {
-            all_acknowledged(state, &[])
+            check_all_acknowledged(state, &[])
         })
         .await;
     wait_until("the fence reason is cleared", DEADLINE, || async {
@@ -221,7 +227,7 @@ async fn deleting_all_gateways_from_kuma_global_requires_approval() {
     .await
     .unwrap();
     drop(zone);
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -229,7 +235,7 @@ async fn zone_reconnects_after_any_kuma_stream_close_status() {
     let Some(recording) = load_recording(RECORDING) else {
         return;
     };
-    let (site, global, zone) = start(&recording).await;
+    let (playground, global, zone) = start(&recording).await;
     // Kuma also closes streams with OK, for example on shutdown. Old versions do not implement the
     // service.
     let close_statuses = [
@@ -245,14 +251,14 @@ async fn zone_reconnects_after_any_kuma_stream_close_status() {
                 (state.global_to_zone.len() == streams)
                     .then_some(())
                     .ok_or_else(|| format!("{} streams", state.global_to_zone.len()))?;
-                all_acknowledged(state, &[])
+                check_all_acknowledged(state, &[])
             })
             .await;
-        global.end(status);
+        global.close_stream(status);
     }
     global
         .wait_for("the zone is synced again", |state| {
-            all_acknowledged(state, &[])
+            check_all_acknowledged(state, &[])
         })
         .await;
     wait_until("status reports the zone as connected", DEADLINE, || async {
@@ -265,11 +271,11 @@ async fn zone_reconnects_after_any_kuma_stream_close_status() {
     .unwrap();
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     drop(zone);
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Returns the Dataplanes that the recorded Kuma zone sent, by display name.
-fn dataplanes(recording: &[Value]) -> BTreeMap<String, (Resource, KumaResource)> {
+fn recorded_dataplanes(recording: &[Value]) -> BTreeMap<String, (Resource, KumaResource)> {
     messages(recording, "ZoneToGlobalSync", "client->server")
         .map(message::<DeltaDiscoveryResponse>)
         .filter(|response| response.type_url == "Dataplane")
@@ -300,11 +306,14 @@ networking:
     let Some(recording) = load_recording(RECORDING) else {
         return;
     };
-    let (site, global, zone) = start(&recording).await;
+    let (playground, global, zone) = start(&recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.torii(&["apply", "-f", "-"], BLUE).await;
     let sent_dataplanes = |state: &State| {
-        let responses = state.zone_to_global.iter().flat_map(|up| &up.responses);
+        let responses = state
+            .zone_to_global
+            .iter()
+            .flat_map(|stream| &stream.responses);
         let dataplanes: Vec<_> = responses
             .filter(|response| response.type_url == "Dataplane")
             .cloned()
@@ -321,7 +330,7 @@ networking:
             found.ok_or_else(|| format!("{responses:?}"))
         })
         .await;
-    let (recorded, kuma) = &dataplanes(&recording)["blue-east"];
+    let (recorded, kuma) = &recorded_dataplanes(&recording)["blue-east"];
     assert_eq!(name, recorded.name);
     assert_eq!(response.control_plane.unwrap().identifier, ZONE);
     assert!(
@@ -362,16 +371,16 @@ networking:
         let subscribed: BTreeSet<&str> = messages(&recording, "ZoneToGlobalSync", "server->client")
             .map(|event| text(&event["decoded"], "typeUrl"))
             .collect();
-        let ack: BTreeSet<&str> = state.zone_to_global[0]
+        let responded_types: BTreeSet<&str> = state.zone_to_global[0]
             .responses
             .iter()
             .map(|response| response.type_url.as_str())
             .collect();
         assert_eq!(
-            ack, subscribed,
+            responded_types, subscribed,
             "every subscription must get a response, including unsupported kinds"
         );
     }
     drop(zone);
-    site.stop().await;
+    playground.stop().await;
 }

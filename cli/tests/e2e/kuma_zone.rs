@@ -68,11 +68,11 @@ fn read_subscriptions(file: &Path) -> Vec<DeltaDiscoveryRequest> {
 }
 
 /// Opens a KDS connection to the global control plane.
-async fn client(site: &Playground) -> KDSSyncServiceClient<Channel> {
-    let node = site.layout().node_address(0);
+async fn connect(playground: &Playground) -> KDSSyncServiceClient<Channel> {
+    let node = playground.layout().node_address(0);
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(
-            std::fs::read(site.layout().global_ca()).unwrap(),
+            std::fs::read(playground.layout().global_ca()).unwrap(),
         ))
         .domain_name(node.to_string());
     let endpoint =
@@ -85,7 +85,7 @@ async fn client(site: &Playground) -> KDSSyncServiceClient<Channel> {
 }
 
 /// Builds a streaming request with the recorded zone's headers.
-fn request<T>(outgoing: mpsc::Receiver<T>) -> Request<ReceiverStream<T>> {
+fn stream_request<T>(outgoing: mpsc::Receiver<T>) -> Request<ReceiverStream<T>> {
     let mut request = Request::new(ReceiverStream::new(outgoing));
     let metadata = request.metadata_mut();
     metadata.insert("client-id", ZONE.parse().unwrap());
@@ -112,15 +112,15 @@ struct FakeKumaZone {
 }
 
 impl FakeKumaZone {
-    async fn join(site: &Playground, subscriptions: &[DeltaDiscoveryRequest]) -> Self {
+    async fn join(playground: &Playground, subscriptions: &[DeltaDiscoveryRequest]) -> Self {
         // Like a Kuma zone, send all subscriptions before reading any response.
         let (requests, outgoing) = mpsc::channel(128);
         for subscription in subscriptions {
             requests.send(subscription.clone()).await.unwrap();
         }
-        let response = client(site)
+        let response = connect(playground)
             .await
-            .global_to_zone_sync(request(outgoing))
+            .global_to_zone_sync(stream_request(outgoing))
             .await
             .unwrap();
         Self {
@@ -151,7 +151,7 @@ impl FakeKumaZone {
     }
 
     /// Returns the next response of type `kind`, skipping all others.
-    async fn next_of(&mut self, kind: &str) -> DeltaDiscoveryResponse {
+    async fn next_of_kind(&mut self, kind: &str) -> DeltaDiscoveryResponse {
         loop {
             let response = self.next(kind).await;
             if response.type_url == kind {
@@ -198,8 +198,9 @@ async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
     assert_eq!(subscriptions.len(), 43);
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let site = Playground::start(options).await.unwrap();
-    site.apply(&format!("{}---\n{}", gateway(), route()))
+    let playground = Playground::start(options).await.unwrap();
+    playground
+        .apply(&format!("{}---\n{}", gateway(), route()))
         .await
         .unwrap();
 
@@ -211,10 +212,10 @@ async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
         expected_types.contains("TrafficPermission")
             && !expected_types.contains("MeshTrafficPermission")
     );
-    let mut zone = FakeKumaZone::join(&site, &subscriptions).await;
+    let mut zone = FakeKumaZone::join(&playground, &subscriptions).await;
     zone.initial_responses(&expected_types).await;
 
-    let output = site
+    let output = playground
         .torii(&["apply", "-f", "-"], MESH_TIMEOUT)
         .await
         .unwrap();
@@ -226,33 +227,34 @@ async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
         String::from_utf8(spec).unwrap(),
         r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"Mesh"},"default":{"idleTimeout":"1h","tomorrow":[1.5]}}]}"#
     );
-    site.torii(&["delete", "meshtimeout", "slow"], "")
+    playground
+        .torii(&["delete", "meshtimeout", "slow"], "")
         .await
         .unwrap();
     let removal = zone.next("the removal").await;
     assert_eq!(removal.removed_resources.len(), 1, "{removal:?}");
-    check_service_insight(&site, &mut zone).await;
+    check_service_insight(&playground, &mut zone).await;
     drop(zone);
 
     // A zone that was disconnected must also see the deletion, so the kind now gets an empty
     // response.
     expected_types.insert("MeshTimeout".to_owned());
-    let mut zone = FakeKumaZone::join(&site, &subscriptions).await;
+    let mut zone = FakeKumaZone::join(&playground, &subscriptions).await;
     let responses = zone.initial_responses(&expected_types).await;
     let timeouts = responses
         .iter()
         .find(|response| response.type_url == "MeshTimeout");
     assert!(timeouts.unwrap().resources.is_empty());
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// In a PERMISSIVE mesh, a Kuma zone uses TLS only for services listed in the ServiceInsight, which
 /// the global control plane generates (kds §6.3).
-async fn check_service_insight(site: &Playground, zone: &mut FakeKumaZone) {
+async fn check_service_insight(playground: &Playground, zone: &mut FakeKumaZone) {
     const EXTERNAL: &str = "{type: ExternalService, mesh: default, name: bank, tags: {kuma.io/service: payments}, networking: \
         {address: '192.0.2.1:443'}}";
-    site.apply(EXTERNAL).await.unwrap();
-    let response = zone.next_of("ServiceInsight").await;
+    playground.apply(EXTERNAL).await.unwrap();
+    let response = zone.next_of_kind("ServiceInsight").await;
     let [insight] = response.resources.as_slice() else {
         panic!("{response:?}");
     };
@@ -263,8 +265,8 @@ async fn check_service_insight(site: &Playground, zone: &mut FakeKumaZone) {
     assert!(String::from_utf8_lossy(&spec).contains("payments"));
 
     let delete = ["delete", "externalservice", "bank"];
-    site.torii(&delete, "").await.unwrap();
-    let removal = zone.next_of("ServiceInsight").await;
+    playground.torii(&delete, "").await.unwrap();
+    let removal = zone.next_of_kind("ServiceInsight").await;
     assert_eq!(removal.removed_resources, [insight.name.as_str()]);
 }
 

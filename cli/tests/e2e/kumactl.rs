@@ -17,11 +17,11 @@ use crate::without_envoy;
 
 /// Starts a global control plane with one connected zone, and returns an admin client for it.
 async fn start_global() -> (Playground, HttpsClient) {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let client = admin_client(&site).await;
-    (site, client)
+    let client = admin_client(&playground).await;
+    (playground, client)
 }
 
 /// Returns whether the exchange was with the global control plane and concerns a kind that Torii
@@ -113,7 +113,7 @@ async fn kumactl_gets_same_statuses_and_fields_as_from_kuma() {
         };
         commands.extend(recorded.into_iter().map(|command| (file, command)));
     }
-    let (site, client) = start_global().await;
+    let (playground, client) = start_global().await;
     // Create the gateways and routes that existed before the recording started.
     for (_, command) in &commands {
         for exchange in command["http"].as_array().unwrap() {
@@ -140,7 +140,7 @@ async fn kumactl_gets_same_statuses_and_fields_as_from_kuma() {
         }
     }
     assert!(replayed > 150, "only {replayed} exchanges were replayed");
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Creates the items of a recorded list response that no recorded command creates.
@@ -176,7 +176,7 @@ async fn kumactl_handshake_identifies_product_as_kuma() {
     let Some(commands) = load_recording("kumactl/config.jsonl") else {
         return;
     };
-    let (site, client) = start_global().await;
+    let (playground, client) = start_global().await;
     let exchange = commands
         .iter()
         .flat_map(|command| command["http"].as_array().unwrap())
@@ -195,24 +195,24 @@ async fn kumactl_handshake_identifies_product_as_kuma() {
     }
     assert!(index["gui"].is_string());
     // `control-planes add --auth-type tokens` sends this request without a token.
-    let address = (site.layout().node_address(0), 5682);
-    let anonymous = HttpsClient::new(address, &site.layout().global_ca());
+    let address = (playground.layout().node_address(0), 5682);
+    let anonymous = HttpsClient::new(address, &playground.layout().global_ca());
     let anonymous_index = anonymous.send("GET", "/", &[], None).await;
     assert_eq!(anonymous_index.status, 200);
     assert_eq!(text(&anonymous_index.json(), "product"), "Kuma");
     let rejected = anonymous.send("GET", "/meshes", &[], None).await;
     assert_eq!(rejected.status, 401);
     assert!(text(&rejected.json(), "detail").contains("torii generate user-token"));
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Decodes the header and claims of a JWT.
 fn decode_token(token: &str) -> (Value, Value) {
-    let part = |index: usize| {
-        let part = token.trim().split('.').nth(index).unwrap();
-        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).unwrap()).unwrap()
+    let decode_segment = |index: usize| {
+        let segment = token.trim().split('.').nth(index).unwrap();
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(segment).unwrap()).unwrap()
     };
-    (part(0), part(1))
+    (decode_segment(0), decode_segment(1))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -220,7 +220,7 @@ async fn tokens_for_kumactl_have_same_claims_as_kuma_tokens() {
     let Some(commands) = load_recording("kumactl/generate.jsonl") else {
         return;
     };
-    let (site, client) = start_global().await;
+    let (playground, client) = start_global().await;
     let mut issued = 0;
     for command in &commands {
         for exchange in command["http"].as_array().unwrap() {
@@ -253,5 +253,5 @@ async fn tokens_for_kumactl_have_same_claims_as_kuma_tokens() {
         }
     }
     assert!(issued > 5, "only {issued} tokens were issued");
-    site.stop().await;
+    playground.stop().await;
 }

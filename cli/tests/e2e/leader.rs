@@ -13,14 +13,14 @@ use crate::{DEADLINE, without_envoy};
 const WRITERS: usize = 4;
 const KILLS: usize = 3;
 
-pub(crate) fn document(name: &str, value: u64) -> String {
+pub(crate) fn route_document(name: &str, value: u64) -> String {
     format!(
         "type: MeshGatewayRoute\nmesh: default\nname: {name}\nselectors:\n- match:\n    kuma.io/service: x\n    value: v{value}\nconf:\n  tcp:\n    \
          rules:\n    - backends:\n      - destination:\n          kuma.io/service: y\n"
     )
 }
 
-fn value_of(item: &Value) -> Option<u64> {
+fn route_value(item: &Value) -> Option<u64> {
     item["selectors"][0]["match"]["value"]
         .as_str()?
         .strip_prefix('v')?
@@ -30,20 +30,20 @@ fn value_of(item: &Value) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_writes_survive_leader_kills() {
-    let site = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
+    let playground = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| {
-            let (site, stop) = (Arc::clone(&site), Arc::clone(&stop));
-            tokio::spawn(async move { run_writer(&site, writer, &stop).await })
+            let (playground, stop) = (Arc::clone(&playground), Arc::clone(&stop));
+            tokio::spawn(async move { run_writer(&playground, writer, &stop).await })
         })
         .collect();
     for _ in 0..KILLS {
-        let leader = site.leader().await.unwrap();
+        let leader = playground.leader().await.unwrap();
         // Let this leader commit some writes first.
-        let before = site.status().await.unwrap().revision;
+        let before = playground.status().await.unwrap().revision;
         wait_until("writes make progress", DEADLINE, || async {
-            let revision = site
+            let revision = playground
                 .status()
                 .await
                 .map_err(|error| error.to_string())?
@@ -54,11 +54,11 @@ async fn acknowledged_writes_survive_leader_kills() {
         })
         .await
         .unwrap();
-        let server = site.global(leader).unwrap();
+        let server = playground.global(leader).unwrap();
         server.kill9().await;
-        site.leader().await.unwrap();
+        playground.leader().await.unwrap();
         server.start().await.unwrap();
-        site.global_ready(leader).await.unwrap();
+        playground.wait_global_ready(leader).await.unwrap();
     }
     stop.store(true, Ordering::Relaxed);
     let mut acknowledged = BTreeMap::new();
@@ -66,7 +66,7 @@ async fn acknowledged_writes_survive_leader_kills() {
         acknowledged.extend(writer.await.unwrap());
     }
     let kind = &registry::by_name("MeshGatewayRoute").unwrap().descriptor;
-    let stored = site
+    let stored = playground
         .client()
         .unwrap()
         .list(kind, Some("default"))
@@ -74,7 +74,7 @@ async fn acknowledged_writes_survive_leader_kills() {
         .unwrap();
     let stored: BTreeMap<String, u64> = stored
         .iter()
-        .filter_map(|item| Some((item["name"].as_str()?.to_owned(), value_of(item)?)))
+        .filter_map(|item| Some((item["name"].as_str()?.to_owned(), route_value(item)?)))
         .collect();
     assert!(
         acknowledged.len() > 20,
@@ -88,13 +88,17 @@ async fn acknowledged_writes_survive_leader_kills() {
             "{name}: acknowledged value {value}, but found {found}"
         );
     }
-    Arc::into_inner(site).unwrap().stop().await;
+    Arc::into_inner(playground).unwrap().stop().await;
 }
 
 /// Writes increasing values to this writer's resources until stopped. Returns the last acknowledged
 /// value for each name.
-async fn run_writer(site: &Playground, writer: usize, stop: &AtomicBool) -> BTreeMap<String, u64> {
-    let client = site.client().unwrap();
+async fn run_writer(
+    playground: &Playground,
+    writer: usize,
+    stop: &AtomicBool,
+) -> BTreeMap<String, u64> {
+    let client = playground.client().unwrap();
     let mut acknowledged = BTreeMap::new();
     let mut value = 0;
     while !stop.load(Ordering::Relaxed) {
@@ -102,7 +106,7 @@ async fn run_writer(site: &Playground, writer: usize, stop: &AtomicBool) -> BTre
         let name = format!("w{writer}-{}", value % 50);
         // Neither an error nor an unknown outcome counts as an acknowledgment.
         if client
-            .apply(document(&name, value), |_, _| name.clone())
+            .apply(route_document(&name, value), |_, _| name.clone())
             .await
             .is_ok()
         {

@@ -237,8 +237,8 @@ async fn request_over_tls(
 struct App(Child);
 
 impl App {
-    async fn start(site: &Playground, name: &str, port: u16) -> Self {
-        let address = site.layout().zone_address(0);
+    async fn start(playground: &Playground, name: &str, port: u16) -> Self {
+        let address = playground.layout().zone_address(0);
         let child = Command::new(binary())
             .args([
                 "demo-app",
@@ -254,7 +254,7 @@ impl App {
         let app = Self(child);
         let url = format!("http://{address}:{port}/");
         wait_until("the application responds", DEADLINE, || {
-            site.probe().get(&url, None)
+            playground.probe().get(&url, None)
         })
         .await
         .unwrap();
@@ -262,7 +262,8 @@ impl App {
             "{{type: Dataplane, mesh: default, name: {name}, networking: {{address: {address}, inbound: [{{port: {port}, \
              tags: {{kuma.io/service: {name}, kuma.io/protocol: http}}}}]}}}}"
         );
-        site.torii_in("east", &["apply", "-f", "-"], &dataplane)
+        playground
+            .torii_in("east", &["apply", "-f", "-"], &dataplane)
             .await
             .unwrap();
         app
@@ -295,12 +296,12 @@ async fn config_changes_under_load_fail_no_requests() {
     let Some(options) = with_envoy() else { return };
     let seconds = std::env::var("TORII_LOAD_SECONDS").ok();
     let seconds: usize = seconds.and_then(|text| text.parse().ok()).unwrap_or(8);
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let _apps = [
-        App::start(&site, "blue", 5101).await,
-        App::start(&site, "green", 5102).await,
+        App::start(&playground, "blue", 5101).await,
+        App::start(&playground, "green", 5102).await,
     ];
     let (pems, certificates): (Vec<_>, Vec<_>) = (0..2).map(|_| certificate()).unzip();
     let (pems, certificates) = (
@@ -313,7 +314,8 @@ async fn config_changes_under_load_fail_no_requests() {
         certificate: 0,
         timeout_seconds: 5,
     };
-    site.torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
+    playground
+        .torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
         .await
         .unwrap();
     let initial = [
@@ -323,9 +325,9 @@ async fn config_changes_under_load_fail_no_requests() {
         state.timeout(),
     ]
     .join("---\n");
-    site.apply_and_wait(&initial).await.unwrap();
+    playground.apply_and_wait(&initial).await.unwrap();
     wait_until("the initial configuration is served", DEADLINE, || async {
-        let response = site.request("east", "/").await?;
+        let response = playground.request("east", "/").await?;
         (response.body == "blue").then_some(()).ok_or(response.body)
     })
     .await
@@ -338,7 +340,7 @@ async fn config_changes_under_load_fail_no_requests() {
         handshakes: AtomicUsize::new(0),
         stop: AtomicBool::new(false),
     });
-    let address = site.layout().zone_address(0);
+    let address = playground.layout().zone_address(0);
     let mut clients = tokio::task::JoinSet::new();
     for _ in 0..CONNECTIONS {
         clients.spawn(run_http_client(
@@ -363,7 +365,8 @@ async fn config_changes_under_load_fail_no_requests() {
         ticker.tick().await;
         let next = state.after(change);
         shared.allow([&state, &next]);
-        site.apply_and_wait(&next.document(change, &pems))
+        playground
+            .apply_and_wait(&next.document(change, &pems))
             .await
             .unwrap();
         let target = shared.responses.load(Ordering::Relaxed) + SETTLE_RESPONSES;
@@ -394,5 +397,5 @@ async fn config_changes_under_load_fail_no_requests() {
         failures.len(),
         &failures[..failures.len().min(3)]
     );
-    site.stop().await;
+    playground.stop().await;
 }

@@ -26,25 +26,25 @@ fn any_file_contains(dir: &Path, text: &str) -> bool {
     })
 }
 
-async fn apply_change(site: &Playground, value: &str) {
+async fn apply_change(playground: &Playground, value: &str) {
     let route = route_with_header("x-change", value);
-    site.apply_and_wait(&route).await.unwrap();
-    wait_for_change_header(site, "the change is served", value).await;
+    playground.apply_and_wait(&route).await.unwrap();
+    wait_for_change_header(playground, "the change is served", value).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.zones(&["east"])).await.unwrap();
+    let playground = Playground::start(options.zones(&["east"])).await.unwrap();
     const SECRET: &str = "dmVyeS1wcml2YXRlLXRleHQ=";
     let secret = format!("type: Secret\nmesh: default\nname: hidden\ndata: {SECRET}\n");
-    site.apply(&secret).await.unwrap();
-    apply_change(&site, "before").await;
+    playground.apply(&secret).await.unwrap();
+    apply_change(&playground, "before").await;
 
     let dir = tempfile::tempdir().unwrap();
     let (file, keys) = (dir.path().join("a.backup"), dir.path().join("a.keys"));
     let (file, keys) = (file.to_str().unwrap(), keys.to_str().unwrap());
-    let torii = async |arguments: &[&str]| site.torii(arguments, "").await;
+    let torii = async |arguments: &[&str]| playground.torii(arguments, "").await;
     let snapshot = async |verb: &str, extra: &[&str]| {
         let with_key = ["global", "snapshot", verb, file, "--key-file", keys];
         torii(&[&with_key, extra].concat()).await
@@ -62,13 +62,13 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     );
     torii(&["global", "keys", "--rotate"]).await.unwrap();
 
-    apply_change(&site, "after").await;
+    apply_change(&playground, "after").await;
     assert!(
         snapshot("restore", &[]).await.is_err(),
         "restore must require --yes"
     );
     snapshot("restore", &["--yes"]).await.unwrap();
-    wait_for_change_header(&site, "the restored route is served", "before").await;
+    wait_for_change_header(&playground, "the restored route is served", "before").await;
     let stored = torii(&["get", "secret", "hidden", "-o", "json"])
         .await
         .unwrap();
@@ -86,7 +86,7 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     );
     // Writes made by a control plane itself also have an actor.
     let audit_json = ["audit", "-o", "json"];
-    let zone_audit = site.torii_in("east", &audit_json, "").await.unwrap();
+    let zone_audit = playground.torii_in("east", &audit_json, "").await.unwrap();
     for audit in [torii(&audit_json).await.unwrap(), zone_audit] {
         let records: Vec<Value> = serde_json::from_str(&audit).unwrap();
         let without_actor: Vec<_> = records.iter().filter(|record| record["by"] == "").collect();
@@ -95,10 +95,10 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
             "{without_actor:#?}"
         );
     }
-    for node in site.globals() {
-        let node_dir = site.layout().cluster_dir().join(node.name());
+    for node in playground.globals() {
+        let node_dir = playground.layout().cluster_dir().join(node.name());
         assert!(node_dir.join("node.key").exists() && !node_dir.join("seed.yaml").exists());
-        let data = site.layout().data_dir(node.name());
+        let data = playground.layout().data_dir(node.name());
         for text in ["very-private-text", SECRET, "PRIVATE KEY"] {
             assert!(
                 !any_file_contains(&data, text),
@@ -108,18 +108,18 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
         }
     }
     // Nodes restart from their own data, which is encrypted with the new key.
-    let epoch = site.status().await.unwrap().epoch;
+    let epoch = playground.status().await.unwrap().epoch;
     assert!(epoch > 1);
-    for (index, node) in site.globals().iter().enumerate() {
+    for (index, node) in playground.globals().iter().enumerate() {
         node.kill9().await;
         node.start().await.unwrap();
-        site.global_ready(index).await.unwrap();
+        playground.wait_global_ready(index).await.unwrap();
     }
-    assert_eq!(site.status().await.unwrap().epoch, epoch);
-    apply_change(&site, "later").await;
+    assert_eq!(playground.status().await.unwrap().epoch, epoch);
+    apply_change(&playground, "later").await;
 
     // Without a quorum, one node's local state can still be read, and the error suggests `--stale`.
-    for node in &site.globals()[1..] {
+    for node in &playground.globals()[1..] {
         node.kill9().await;
     }
     let stale_backup = dir.path().join("rest.backup");
@@ -127,14 +127,17 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     for command in [&["get", "meshes"][..], &["audit"], &save] {
         torii(&[command, &["--stale"]].concat()).await.unwrap();
     }
-    let client = site.client().unwrap().with_retry_timeout(Duration::ZERO);
+    let client = playground
+        .client()
+        .unwrap()
+        .with_retry_timeout(Duration::ZERO);
     let error = client
         .audit::<AuditPage>(Revision::ZERO)
         .await
         .unwrap_err()
         .to_string();
     assert!(error.contains("--stale"), "{error}");
-    site.stop().await;
+    playground.stop().await;
 
     // Disaster recovery: restore into a new cluster that has different keys. The context used for
     // the restore keeps working.

@@ -8,17 +8,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use torii_global::members::api_types::MemberInfo;
 use torii_local::{Playground, wait_until};
 
-use crate::leader::document;
+use crate::leader::route_document;
 use crate::{DEADLINE, without_envoy};
 
 /// Logged by a node that exits because it was removed.
 const REMOVED_MESSAGE: &str = "is not a member of this cluster";
 
 /// Waits until the cluster consists of exactly these voters, all reachable and caught up.
-pub(crate) async fn wait_for_members(site: &Playground, names: &[&str]) -> Vec<MemberInfo> {
+pub(crate) async fn wait_for_members(playground: &Playground, names: &[&str]) -> Vec<MemberInfo> {
     let description = format!("the members are {names:?}");
     wait_until(&description, DEADLINE, || async {
-        let client = site.client().map_err(|error| error.to_string())?;
+        let client = playground.client().map_err(|error| error.to_string())?;
         let list = client.members().await.map_err(|error| error.to_string())?;
         let found: Vec<&str> = list.members.iter().map(|node| node.name.as_str()).collect();
         let is_healthy = |node: &MemberInfo| node.voter && node.reachable && node.behind == Some(0);
@@ -32,50 +32,60 @@ pub(crate) async fn wait_for_members(site: &Playground, names: &[&str]) -> Vec<M
     .unwrap()
 }
 
-async fn members_error(site: &Playground, arguments: &[&str]) -> String {
+async fn members_error(playground: &Playground, arguments: &[&str]) -> String {
     let arguments = [&["global", "members"], arguments].concat();
-    let result = site.torii(&arguments, "").await;
+    let result = playground.torii(&arguments, "").await;
     result.expect_err("the command should fail").to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     let options = without_envoy().nodes(1).zones(&[]);
-    let mut site = Playground::start(options).await.unwrap();
-    site.apply(&document("before", 1)).await.unwrap();
+    let mut playground = Playground::start(options).await.unwrap();
+    playground
+        .apply(&route_document("before", 1))
+        .await
+        .unwrap();
     // Two concurrent joins must not undo each other's membership change.
-    site.join_two().await.unwrap();
-    let all = ["global-1", "global-2", "global-3"];
-    wait_for_members(&site, &all).await;
+    playground.join_two().await.unwrap();
+    let node_names = ["global-1", "global-2", "global-3"];
+    wait_for_members(&playground, &node_names).await;
     for (index, value) in [(1, 1), (2, 2)] {
         // The new node forwards the write to the leader, which must recognize it as a member.
-        let node = format!("https://{}:5682", site.layout().node_address(index));
+        let node = format!("https://{}:5682", playground.layout().node_address(index));
         let apply = ["apply", "--address", &node, "-f", "-"];
-        site.torii(&apply, &document("through", value))
+        playground
+            .torii(&apply, &route_document("through", value))
             .await
             .unwrap();
     }
-    let nodes = site.status().await.unwrap().nodes;
+    let nodes = playground.status().await.unwrap().nodes;
     assert_eq!(nodes.iter().filter(|node| node.voter).count(), 3);
 
     let transfer = ["global", "members", "transfer-leader", "global-3"];
-    site.torii(&transfer, "").await.unwrap();
-    assert_eq!(site.leader().await.unwrap(), 2);
-    let duplicate = members_error(&site, &["add", "global-2=127.0.0.99"]).await;
-    assert!(duplicate.contains("is already running at"), "{duplicate}");
-
-    let lost = site.global(1).unwrap();
-    lost.kill9().await;
-    let quorum = members_error(&site, &["remove", "global-1"]).await;
+    playground.torii(&transfer, "").await.unwrap();
+    assert_eq!(playground.leader().await.unwrap(), 2);
+    let duplicate_error = members_error(&playground, &["add", "global-2=127.0.0.99"]).await;
     assert!(
-        quorum.contains("quorum") && quorum.contains("global-2"),
-        "{quorum}"
+        duplicate_error.contains("is already running at"),
+        "{duplicate_error}"
     );
-    let rotate = site.torii(&["global", "keys", "--rotate"], "").await;
+
+    let killed = playground.global(1).unwrap();
+    killed.kill9().await;
+    let quorum_error = members_error(&playground, &["remove", "global-1"]).await;
+    assert!(
+        quorum_error.contains("quorum") && quorum_error.contains("global-2"),
+        "{quorum_error}"
+    );
+    let rotate = playground.torii(&["global", "keys", "--rotate"], "").await;
     let error = rotate.unwrap_err().to_string();
     assert!(error.contains("global-2 is not responding"), "{error}");
     wait_until("status reports the unreachable voter", DEADLINE, || async {
-        let status = site.status().await.map_err(|error| error.to_string())?;
+        let status = playground
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         let problems = status.problems.iter();
         let problem = problems.filter(|problem| {
             problem.resource == "node global-2"
@@ -87,19 +97,19 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     })
     .await
     .unwrap();
-    std::fs::remove_dir_all(site.layout().data_dir("global-2")).unwrap();
-    site.start_joining(1).await.unwrap();
-    wait_for_members(&site, &all).await;
+    std::fs::remove_dir_all(playground.layout().data_dir("global-2")).unwrap();
+    playground.start_joining(1).await.unwrap();
+    wait_for_members(&playground, &node_names).await;
 
     let remove = ["global", "members", "remove", "global-3"];
-    site.torii(&remove, "").await.unwrap();
-    wait_for_members(&site, &all[..2]).await;
+    playground.torii(&remove, "").await.unwrap();
+    wait_for_members(&playground, &node_names[..2]).await;
     // The node writes its own audit record after it has joined.
     wait_until(
         "the audit log has all membership changes",
         DEADLINE,
         || async {
-            let audit = site.torii(&["audit"], "").await.unwrap();
+            let audit = playground.torii(&["audit"], "").await.unwrap();
             let expected = [
                 "Invitation global-2 created",
                 "GlobalNode global-2 created",
@@ -111,7 +121,7 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     )
     .await
     .unwrap();
-    let removed = site.global(2).unwrap();
+    let removed = playground.global(2).unwrap();
     wait_until("the removed node exits", DEADLINE, || async {
         let exit_error = removed.check().await.err().map(|error| error.to_string());
         exit_error.ok_or_else(|| "still running".to_owned())
@@ -119,26 +129,26 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     .await
     .unwrap();
     assert!(read_log(removed.log()).contains(REMOVED_MESSAGE));
-    site.apply(&document("after", 1)).await.unwrap();
+    playground.apply(&route_document("after", 1)).await.unwrap();
     // The node now starts from its own directory and has all earlier writes.
-    site.global(1).unwrap().restart().await.unwrap();
-    site.global_ready(1).await.unwrap();
+    playground.global(1).unwrap().restart().await.unwrap();
+    playground.wait_global_ready(1).await.unwrap();
     for name in ["before", "after"] {
         let get = ["get", "meshgatewayroute", name];
-        site.torii(&get, "").await.unwrap();
+        playground.torii(&get, "").await.unwrap();
     }
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
-    let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
-    let all = ["global-1", "global-2", "global-3"];
-    wait_for_members(&site, &all).await;
-    let corrupt = (site.leader().await.unwrap() + 1) % 3;
-    let node = site.global(corrupt).unwrap();
+    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let node_names = ["global-1", "global-2", "global-3"];
+    wait_for_members(&playground, &node_names).await;
+    let corrupt_index = (playground.leader().await.unwrap() + 1) % 3;
+    let node = playground.global(corrupt_index).unwrap();
     node.stop().await;
-    let dir = site.layout().data_dir(node.name());
+    let dir = playground.layout().data_dir(node.name());
     let backup = dir.with_extension("backup");
     copy_dir(&dir, &backup);
     let store = dir.join("store");
@@ -148,15 +158,18 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
         let bytes: Vec<u8> = bytes.iter().map(|byte| byte ^ 0x55).collect();
         std::fs::write(&file, bytes).unwrap();
     }
-    site.apply(&document("meanwhile", 1)).await.unwrap();
+    playground
+        .apply(&route_document("meanwhile", 1))
+        .await
+        .unwrap();
     node.start().await.unwrap();
-    site.global_ready(corrupt).await.unwrap();
-    wait_for_members(&site, &all).await;
+    playground.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&playground, &node_names).await;
     assert!(store.with_extension("damaged-1").join("log/db").exists());
     // The node keeps its new ID across a restart.
     node.restart().await.unwrap();
-    site.global_ready(corrupt).await.unwrap();
-    wait_for_members(&site, &all).await;
+    playground.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&playground, &node_names).await;
     assert!(!store.with_extension("damaged-2").exists());
 
     // Restore a stale copy of the store. The first start fails the rollback check, and the next one
@@ -165,9 +178,9 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
     let stale = store.with_extension("copy");
     copy_dir(&store, &stale);
     node.start().await.unwrap();
-    site.global_ready(corrupt).await.unwrap();
-    site.apply(&document("later", 1)).await.unwrap();
-    wait_for_members(&site, &all).await;
+    playground.wait_global_ready(corrupt_index).await.unwrap();
+    playground.apply(&route_document("later", 1)).await.unwrap();
+    wait_for_members(&playground, &node_names).await;
     node.stop().await;
     std::fs::remove_dir_all(&store).unwrap();
     std::fs::rename(&stale, &store).unwrap();
@@ -184,8 +197,8 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
     .unwrap();
     assert!(store.with_extension("damaged-2").exists());
     node.start().await.unwrap();
-    site.global_ready(corrupt).await.unwrap();
-    wait_for_members(&site, &all).await;
+    playground.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&playground, &node_names).await;
     let next_quarantine = store.with_extension("damaged-3");
     assert!(
         !next_quarantine.exists(),
@@ -198,12 +211,13 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&backup, &dir).unwrap();
     node.start().await.unwrap();
-    site.global_ready(corrupt).await.unwrap();
-    wait_for_members(&site, &all).await;
+    playground.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&playground, &node_names).await;
 
     // The removed node's local data still lists it as a member and names the leader.
     let rejections = || read_log(node.log()).matches(REMOVED_MESSAGE).count();
-    site.torii(&["global", "members", "remove", node.name()], "")
+    playground
+        .torii(&["global", "members", "remove", node.name()], "")
         .await
         .unwrap();
     for attempt in 1..=2 {
@@ -219,7 +233,7 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
             node.start().await.unwrap();
         }
     }
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Copies a directory recursively.
@@ -233,22 +247,25 @@ pub(crate) fn copy_dir(from: &Path, to: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_fails_no_writes() {
-    let site = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
+    let playground = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
     let (stop, written) = (
         Arc::new(AtomicBool::new(false)),
         Arc::new(AtomicU64::new(0)),
     );
     let writers: Vec<_> = (0..2)
         .map(|writer| {
-            let (site, stop, written) =
-                (Arc::clone(&site), Arc::clone(&stop), Arc::clone(&written));
+            let (playground, stop, written) = (
+                Arc::clone(&playground),
+                Arc::clone(&stop),
+                Arc::clone(&written),
+            );
             tokio::spawn(async move {
-                let (client, name) = (site.client().unwrap(), format!("w{writer}"));
+                let (client, name) = (playground.client().unwrap(), format!("w{writer}"));
                 for value in 1.. {
                     if stop.load(Ordering::Relaxed) {
                         break;
                     }
-                    let document = document(&name, value);
+                    let document = route_document(&name, value);
                     client.apply(document, |_, _| name.clone()).await.unwrap();
                     written.fetch_add(1, Ordering::Relaxed);
                 }
@@ -257,10 +274,10 @@ async fn rolling_restart_fails_no_writes() {
         .collect();
     for node in 0..3 {
         let before = written.load(Ordering::Relaxed);
-        site.global(node).unwrap().restart().await.unwrap();
-        site.global_ready(node).await.unwrap();
+        playground.global(node).unwrap().restart().await.unwrap();
+        playground.wait_global_ready(node).await.unwrap();
         // Shutdown must not wait for idle peer connections.
-        let node_log = read_log(site.global(node).unwrap().log());
+        let node_log = read_log(playground.global(node).unwrap().log());
         assert!(!node_log.contains("drain timed out"), "{node_log}");
         wait_until("writes make progress", DEADLINE, || async {
             let current = written.load(Ordering::Relaxed);
@@ -275,7 +292,7 @@ async fn rolling_restart_fails_no_writes() {
     for writer in writers {
         writer.await.unwrap();
     }
-    Arc::into_inner(site).unwrap().stop().await;
+    Arc::into_inner(playground).unwrap().stop().await;
 }
 
 pub(crate) fn read_log(path: &Path) -> String {

@@ -77,8 +77,10 @@ fn dashboard_and_alerts_use_existing_metrics() {
         let identifiers = query.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         // Histogram series have a `_bucket` suffix.
         let names: Vec<_> = identifiers
-            .filter(|word| word.starts_with("torii_") || word.starts_with("process_"))
-            .map(|word| word.trim_end_matches("_bucket"))
+            .filter(|identifier| {
+                identifier.starts_with("torii_") || identifier.starts_with("process_")
+            })
+            .map(|identifier| identifier.trim_end_matches("_bucket"))
             .collect();
         assert!(!names.is_empty(), "{query} uses no Torii or process metric");
         for name in names {
@@ -90,9 +92,9 @@ fn dashboard_and_alerts_use_existing_metrics() {
 /// Returns the value of a string constant defined in the file `path`, or in the module that
 /// qualifies its name.
 fn resolve_constant(expression: &str, path: &Path, sources: &[(PathBuf, String)]) -> String {
-    let mut parts = expression.rsplit("::");
-    let name = parts.next().unwrap_or_default();
-    let module = parts.next();
+    let mut segments = expression.rsplit("::");
+    let name = segments.next().unwrap_or_default();
+    let module = segments.next();
     let found = sources.iter().find_map(|(file, text)| {
         let in_scope = match module {
             None => file == path,

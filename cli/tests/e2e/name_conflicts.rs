@@ -19,12 +19,12 @@ fn spawn_torii(arguments: &[&str]) -> Child {
 }
 
 /// Waits until a line of the global `torii status` contains all `fragments`.
-async fn wait_for_status_line(site: &Playground, fragments: &[&str]) {
+async fn wait_for_status_line(playground: &Playground, fragments: &[&str]) {
     wait_until(
         &format!("status contains {fragments:?}"),
         DEADLINE,
         || async {
-            let status = site.torii(&["status"], "").await;
+            let status = playground.torii(&["status"], "").await;
             let status = status.map_err(|error| error.to_string())?;
             let matches = |line: &str| fragments.iter().all(|fragment| line.contains(fragment));
             status.lines().any(matches).then_some(()).ok_or(status)
@@ -38,20 +38,21 @@ async fn wait_for_status_line(site: &Playground, fragments: &[&str]) {
 async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
     let Some(options) = with_envoy() else { return };
     let envoy = options.envoy.clone().unwrap();
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let layout = site.layout();
+    let layout = playground.layout();
     let original = layout.zone_address(0);
     let [a, b, c, last] = original.octets();
     let (original, duplicate) = (original.to_string(), Ipv4Addr::new(a, b, c, last + 100));
     let duplicate = duplicate.to_string();
     let file = |name: &str| layout.file(name).display().to_string();
     let change = async |value: &str| {
-        site.apply_and_wait(&route_with_header("x-change", value))
+        playground
+            .apply_and_wait(&route_with_header("x-change", value))
             .await
             .unwrap();
-        wait_for_change_header(&site, "the change is served", value).await;
+        wait_for_change_header(&playground, "the change is served", value).await;
     };
 
     let dataplane = std::fs::read_to_string(file("gateway-east.yaml")).unwrap();
@@ -77,7 +78,7 @@ async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
         ])
     };
     let mut copied = gateway("copy.yaml");
-    wait_for_status_line(&site, &["gateway-east", &original, &duplicate]).await;
+    wait_for_status_line(&playground, &["gateway-east", &original, &duplicate]).await;
     change("duplicate gateway").await;
     copied.kill().await.unwrap();
     // Start the same Dataplane on the same host, where both processes would listen on the same
@@ -85,10 +86,10 @@ async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
     let mut same_host = gateway("gateway-east.yaml");
     let first = format!(
         "process {} on",
-        site.gateway("east").unwrap().id().await.unwrap()
+        playground.gateway("east").unwrap().id().await.unwrap()
     );
     let second = format!("process {} on", same_host.id().unwrap());
-    wait_for_status_line(&site, &["gateway-east", &first, &second]).await;
+    wait_for_status_line(&playground, &["gateway-east", &first, &second]).await;
     change("duplicate process").await;
     same_host.kill().await.unwrap();
 
@@ -110,8 +111,8 @@ async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
         "--context-file",
         &file("copied-context.yaml"),
     ]);
-    wait_for_status_line(&site, &["zone east", &original, &duplicate]).await;
+    wait_for_status_line(&playground, &["zone east", &original, &duplicate]).await;
     change("duplicate zone").await;
     zone.kill().await.unwrap();
-    site.stop().await;
+    playground.stop().await;
 }

@@ -10,10 +10,12 @@ use crate::DEADLINE;
 
 /// Waits until the zone reports that the proxies are connected and have acknowledged their
 /// configuration. `/ready` is not enough, because it succeeds before any proxy has reconnected.
-pub(crate) async fn wait_for_reconnect(site: &Playground, zone: &str, names: &[&str]) {
+pub(crate) async fn wait_for_reconnect(playground: &Playground, zone: &str, names: &[&str]) {
     let description = format!("{names:?} reconnect to zone {zone}");
     wait_until(&description, DEADLINE, || async {
-        let client = site.zone_client(zone).map_err(|error| error.to_string())?;
+        let client = playground
+            .zone_client(zone)
+            .map_err(|error| error.to_string())?;
         let status = client.status().await.map_err(|error| error.to_string())?;
         check_acknowledged(status.zones.first().ok_or("status lists no zones")?, names)
     })
@@ -29,7 +31,8 @@ pub(crate) fn check_acknowledged(zone: &ReportedZone, names: &[&str]) -> Result<
         let proxy = proxies.find(|proxy| proxy.id.ends_with(name));
         proxy.is_some_and(|proxy| proxy.state == ProxyState::Acknowledged)
     };
-    let all = names.iter().all(is_acknowledged);
-    all.then_some(())
+    let all_acknowledged = names.iter().all(is_acknowledged);
+    all_acknowledged
+        .then_some(())
         .ok_or_else(|| format!("{:?}", zone.proxies))
 }

@@ -37,11 +37,13 @@ fn route(number: usize) -> String {
 }
 
 /// Waits until the first and last route and the first and last extra listener respond.
-async fn wait_until_served(site: &Playground) {
-    let address = site.layout().zone_address(0);
+async fn wait_until_served(playground: &Playground) {
+    let address = playground.layout().zone_address(0);
     for number in [0, ROUTES - 1] {
         wait_until("the route responds", TIMEOUT, || async {
-            let response = site.request("east", &format!("/many/{number}")).await?;
+            let response = playground
+                .request("east", &format!("/many/{number}"))
+                .await?;
             let location = response.header("location").to_owned();
             location
                 .contains(&format!("number-{number}."))
@@ -54,7 +56,7 @@ async fn wait_until_served(site: &Playground) {
     for port in [FIRST_PORT, FIRST_PORT + LISTENERS - 2] {
         let url = format!("http://{address}:{port}/");
         wait_until("the listener responds", TIMEOUT, || {
-            site.probe().get(&url, None)
+            playground.probe().get(&url, None)
         })
         .await
         .unwrap();
@@ -64,10 +66,10 @@ async fn wait_until_served(site: &Playground) {
 #[tokio::test(flavor = "multi_thread")]
 async fn gateway_serves_500_listeners_and_5000_routes_after_cold_start() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let client = site.client().unwrap();
+    let client = playground.client().unwrap();
     client
         .apply(gateway(), |number, _| number.to_string())
         .await
@@ -79,10 +81,10 @@ async fn gateway_serves_500_listeners_and_5000_routes_after_cold_start() {
             .await
             .unwrap();
     }
-    wait_until_served(&site).await;
+    wait_until_served(&playground).await;
 
-    let gateway = site.gateway("east").unwrap();
+    let gateway = playground.gateway("east").unwrap();
     gateway.restart().await.unwrap();
-    wait_until_served(&site).await;
-    site.stop().await;
+    wait_until_served(&playground).await;
+    playground.stop().await;
 }

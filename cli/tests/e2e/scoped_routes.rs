@@ -33,9 +33,9 @@ fn route(name: &str, hostnames: &str, marker: &str) -> String {
 }
 
 /// Returns the marker in the response for `host`, or the status code if it is not 200.
-async fn request_marker(site: &Playground, host: &str) -> Result<String, String> {
-    let url = site.layout().gateway_url(0);
-    let response = site.probe().get(&url, Some(host)).await?;
+async fn request_marker(playground: &Playground, host: &str) -> Result<String, String> {
+    let url = playground.layout().gateway_url(0);
+    let response = playground.probe().get(&url, Some(host)).await?;
     Ok(match response.status.as_u16() {
         200 => response.header("x-mark").to_owned(),
         status => status.to_string(),
@@ -44,20 +44,20 @@ async fn request_marker(site: &Playground, host: &str) -> Result<String, String>
 
 /// Waits until each host is served by its expected route, in mixed case and with or without a
 /// trailing dot or port.
-async fn wait_for_markers(site: &Playground, phase: &str, hosts: &[(&str, &str)]) {
-    let port = ["", ":8080"];
+async fn wait_for_markers(playground: &Playground, phase: &str, hosts: &[(&str, &str)]) {
+    let port_suffixes = ["", ":8080"];
     let mixed_case = |host: &str| host[..1].to_uppercase() + &host[1..].replace(".e", ".E");
     for (host, marker) in hosts {
         let spellings = [(*host).to_owned(), mixed_case(host), host.to_uppercase()];
         let trailing_dot = format!("{host}.");
         for host in spellings.iter().chain([&trailing_dot]) {
-            for port in port {
-                let host = format!("{host}{port}");
+            for port_suffix in port_suffixes {
+                let host = format!("{host}{port_suffix}");
                 wait_until(
                     &format!("{phase}: {host} returns {marker}"),
                     DEADLINE,
                     || async {
-                        let actual = request_marker(site, &host).await?;
+                        let actual = request_marker(playground, &host).await?;
                         (actual == *marker).then_some(()).ok_or(actual)
                     },
                 )
@@ -76,14 +76,14 @@ struct BackgroundClient {
 }
 
 impl BackgroundClient {
-    fn start(site: &Arc<Playground>, host: &'static str, marker: &'static str) -> Self {
+    fn start(playground: &Arc<Playground>, host: &'static str, marker: &'static str) -> Self {
         let stop = Arc::<AtomicBool>::default();
-        let (site, stopped) = (site.clone(), stop.clone());
+        let (playground, stopped) = (playground.clone(), stop.clone());
         let task = tokio::spawn(async move {
             let (mut total, mut failures) = (0, Vec::new());
             while !stopped.load(Ordering::Relaxed) {
                 total += 1;
-                match request_marker(&site, host).await {
+                match request_marker(&playground, host).await {
                     Ok(actual) if actual == marker => {}
                     Ok(other) | Err(other) => failures.push(other),
                 }
@@ -111,14 +111,14 @@ async fn scoped_routes_are_added_updated_and_removed() {
         return;
     };
     options.zone_arguments = vec!["--scoped-routes".to_owned()];
-    let site = Arc::new(
+    let playground = Arc::new(
         Playground::start(options.nodes(1).zones(&["east"]))
             .await
             .unwrap(),
     );
     let delete = async |name: &str| {
         let command = ["delete", "meshgatewayroute", name, "--wait=60s"];
-        site.torii(&command, "").await.unwrap();
+        playground.torii(&command, "").await.unwrap();
     };
     delete("edge-gateway-route").await;
     let initial_resources = [
@@ -127,7 +127,8 @@ async fn scoped_routes_are_added_updated_and_removed() {
         route("wild", "'*.example.com'", "wild"),
         route("many", "two.example.org, three.example.org", "many"),
     ];
-    site.apply_and_wait(&initial_resources.concat())
+    playground
+        .apply_and_wait(&initial_resources.concat())
         .await
         .unwrap();
     let expected = [
@@ -139,34 +140,40 @@ async fn scoped_routes_are_added_updated_and_removed() {
         ("four.example.org", NO_ROUTE),
         ("example.com", NO_ROUTE),
     ];
-    wait_for_markers(&site, "initially", &expected).await;
-    let config_dump = site.envoy("east", "/config_dump").await.unwrap();
+    wait_for_markers(&playground, "initially", &expected).await;
+    let config_dump = playground
+        .envoy_admin("east", "/config_dump")
+        .await
+        .unwrap();
     for suffix in ["/*", "/one.example.com", "/two.example.org"] {
         let scope = format!("\"edge-gateway/HTTP/8080{suffix}\"");
         assert!(config_dump.contains(&scope), "{scope}: {config_dump}");
     }
 
     let clients = [
-        BackgroundClient::start(&site, "other.example.com", "wild"),
-        BackgroundClient::start(&site, "Three.Example.org:8080", "many"),
+        BackgroundClient::start(&playground, "other.example.com", "wild"),
+        BackgroundClient::start(&playground, "Three.Example.org:8080", "many"),
     ];
     let changed = route("one", "one.example.com", "second");
-    site.apply_and_wait(&changed).await.unwrap();
-    wait_for_markers(&site, "changed", &[("one.example.com", "second")]).await;
+    playground.apply_and_wait(&changed).await.unwrap();
+    wait_for_markers(&playground, "changed", &[("one.example.com", "second")]).await;
     delete("one").await;
-    wait_for_markers(&site, "removed", &[("one.example.com", "wild")]).await;
+    wait_for_markers(&playground, "removed", &[("one.example.com", "wild")]).await;
 
     // After a restart, the zone does not know which route configurations its gateways have, so it
     // resends all of them.
-    let zone = &site.zone("east").unwrap().control_plane;
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.kill9().await;
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
+    playground.wait_zone_ready("east").await.unwrap();
     let new_routes = [
         route("one", "one.example.com", "third"),
         route("four", "four.example.org", "fourth"),
     ];
-    site.apply_and_wait(&new_routes.concat()).await.unwrap();
+    playground
+        .apply_and_wait(&new_routes.concat())
+        .await
+        .unwrap();
     let expected_after_restart = [
         ("one.example.com", "third"),
         ("other.example.com", "wild"),
@@ -174,13 +181,23 @@ async fn scoped_routes_are_added_updated_and_removed() {
         ("four.example.org", "fourth"),
         ("five.example.org", NO_ROUTE),
     ];
-    wait_for_markers(&site, "after the zone restart", &expected_after_restart).await;
+    wait_for_markers(
+        &playground,
+        "after the zone restart",
+        &expected_after_restart,
+    )
+    .await;
     for client in clients {
         client.finish().await;
     }
 
-    site.gateway("east").unwrap().restart().await.unwrap();
-    wait_for_markers(&site, "after the gateway restart", &expected_after_restart).await;
-    let site = Arc::into_inner(site).unwrap();
-    site.stop().await;
+    playground.gateway("east").unwrap().restart().await.unwrap();
+    wait_for_markers(
+        &playground,
+        "after the gateway restart",
+        &expected_after_restart,
+    )
+    .await;
+    let playground = Arc::into_inner(playground).unwrap();
+    playground.stop().await;
 }

@@ -19,16 +19,16 @@ const DATAPLANE: &str = "\
 
 #[tokio::test(flavor = "multi_thread")]
 async fn strict_mtls_rejects_client_without_certificate() {
-    const NAME: &str = "strict_mtls::strict_mtls_rejects_client_without_certificate";
-    const INSIDE: &str = "TORII_TEST_INSIDE";
-    if std::env::var_os(INSIDE).is_some() {
+    const TEST_NAME: &str = "strict_mtls::strict_mtls_rejects_client_without_certificate";
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
+    if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
         run_in_namespace().await;
         return;
     }
     let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
         return;
     };
-    rerun_in_namespace(NAME, INSIDE, &envoy);
+    rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
 /// A second network namespace, connected to the test's namespace by a veth pair.
@@ -90,8 +90,11 @@ fn run_or_panic(command: &mut Command) {
 async fn run_in_namespace() {
     let neighbor = Neighbor::start();
     let options = with_envoy().unwrap().nodes(1).zones(&["east"]);
-    let site = Playground::start(options.without_gateways()).await.unwrap();
-    site.apply(&MESH.replace("MODE", "STRICT")).await.unwrap();
+    let playground = Playground::start(options.without_gateways()).await.unwrap();
+    playground
+        .apply(&MESH.replace("MODE", "STRICT"))
+        .await
+        .unwrap();
     let mut application = Command::new(binary());
     application.args([
         "demo-app",
@@ -113,7 +116,7 @@ async fn run_in_namespace() {
     install.args(["install", "transparent-proxy", "--user", "daemon"]);
     run_command(install).unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let _proxy = start_proxy(&site, dir.path(), DATAPLANE).await;
+    let _proxy = start_proxy(&playground, dir.path(), DATAPLANE).await;
     let assert_mesh_client_allowed = async || {
         wait_until(
             "a client in the mesh reaches the application",
@@ -137,7 +140,8 @@ async fn run_in_namespace() {
     assert_neighbor_rejected("initially");
 
     // Control: in PERMISSIVE mode the same request succeeds, so it was mTLS that rejected it.
-    site.apply(&MESH.replace("MODE", "PERMISSIVE"))
+    playground
+        .apply(&MESH.replace("MODE", "PERMISSIVE"))
         .await
         .unwrap();
     wait_until(
@@ -151,7 +155,10 @@ async fn run_in_namespace() {
     .await
     .unwrap();
     assert_mesh_client_allowed().await;
-    site.apply(&MESH.replace("MODE", "STRICT")).await.unwrap();
+    playground
+        .apply(&MESH.replace("MODE", "STRICT"))
+        .await
+        .unwrap();
     wait_until("the neighbor is rejected again", DEADLINE, || async {
         let response = neighbor.curl(plaintext_url);
         (!response.contains("secret")).then_some(()).ok_or(response)
@@ -160,5 +167,5 @@ async fn run_in_namespace() {
     .unwrap();
     assert_neighbor_rejected("after switching back to STRICT");
     assert_mesh_client_allowed().await;
-    site.stop().await;
+    playground.stop().await;
 }

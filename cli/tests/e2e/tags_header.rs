@@ -54,10 +54,10 @@ async fn send_forged_request(gateway: SocketAddr) -> Result<String, String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = site.layout().zone_address(0);
+    let address = playground.layout().zone_address(0);
     let listener = TcpListener::bind(SocketAddr::from((address, PORT)))
         .await
         .unwrap();
@@ -66,13 +66,14 @@ async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
         "type: Dataplane\nmesh: default\nname: mirror\nnetworking:\n  address: {address}\n  inbound:\n  - port: {PORT}\n    tags:\n      \
          kuma.io/service: mirror\n      kuma.io/protocol: http\n"
     );
-    site.torii_in("east", &["apply", "-f", "-"], &dataplane)
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &dataplane)
         .await
         .unwrap();
     let route = "type: MeshGatewayRoute\nmesh: default\nname: mirror\nselectors:\n- match:\n    kuma.io/service: edge-gateway\nconf:\n  http:\n    \
                  rules:\n    - matches:\n      - path:\n          match: EXACT\n          value: /mirror\n      backends:\n      - destination:\n          \
                  kuma.io/service: mirror\n";
-    site.apply_and_wait(route).await.unwrap();
+    playground.apply_and_wait(route).await.unwrap();
     let gateway = SocketAddr::from((address, 8080));
     let echoed = wait_until("the echo service responds", DEADLINE, || {
         send_forged_request(gateway)
@@ -88,5 +89,5 @@ async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
         ["x-kuma-tags: &kuma.io/service=edge-gateway&&kuma.io/zone=east&"],
         "{echoed}"
     );
-    site.stop().await;
+    playground.stop().await;
 }

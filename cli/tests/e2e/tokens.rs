@@ -8,9 +8,16 @@ use torii_local::{Playground, wait_until};
 use crate::wait_status::expect_exit_code;
 use crate::{DEADLINE, without_envoy};
 
-async fn wait_for_status(site: &Playground, description: &str, matches: impl Fn(&Status) -> bool) {
+async fn wait_for_status(
+    playground: &Playground,
+    description: &str,
+    matches: impl Fn(&Status) -> bool,
+) {
     wait_until(description, DEADLINE, || async {
-        let status = site.status().await.map_err(|error| error.to_string())?;
+        let status = playground
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         matches(&status)
             .then_some(())
             .ok_or_else(|| format!("{status:?}"))
@@ -21,11 +28,11 @@ async fn wait_for_status(site: &Playground, description: &str, matches: impl Fn(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn key_rotation_and_deletion_never_lock_out_admin() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let delete_first_key = ["delete", "GlobalSecret", "user-token-signing-key-1"];
-    let error = site
+    let error = playground
         .torii(&delete_first_key, "")
         .await
         .unwrap_err()
@@ -35,14 +42,19 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         "{error}"
     );
 
-    let output = site.torii(&["tokens", "rotate", "user"], "").await.unwrap();
+    let output = playground
+        .torii(&["tokens", "rotate", "user"], "")
+        .await
+        .unwrap();
     assert!(output.contains("user-token-signing-key-2"), "{output}");
     // The rotation saved a token signed with the new key in the context.
-    site.torii(&delete_first_key, "").await.unwrap();
-    site.status().await.unwrap();
+    playground.torii(&delete_first_key, "").await.unwrap();
+    playground.status().await.unwrap();
 
     // The admin socket issues a token to a local user without requiring one.
-    let dir = site.layout().data_dir(&site.layout().node_name(0));
+    let dir = playground
+        .layout()
+        .data_dir(&playground.layout().node_name(0));
     let dir = dir.display().to_string();
     let admin_token = [
         "global",
@@ -52,24 +64,30 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         "--valid-for",
         "1h",
     ];
-    let token = site.torii(&admin_token, "").await.unwrap();
-    site.torii(&["status", "--token", token.trim()], "")
+    let token = playground.torii(&admin_token, "").await.unwrap();
+    playground
+        .torii(&["status", "--token", token.trim()], "")
         .await
         .unwrap();
-    let audit = site.torii(&["audit"], "").await.unwrap();
+    let audit = playground.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("on the host of node"), "{audit}");
     let id = token::id(token.trim()).unwrap();
-    let listed = site.torii(&["tokens", "list"], "").await.unwrap();
+    let listed = playground.torii(&["tokens", "list"], "").await.unwrap();
     assert!(
         listed.contains(&id) && !listed.contains(token.trim()),
         "{listed}"
     );
-    site.torii(&["tokens", "revoke", &id], "").await.unwrap();
-    let result = site.torii(&["status", "--token", token.trim()], "").await;
+    playground
+        .torii(&["tokens", "revoke", &id], "")
+        .await
+        .unwrap();
+    let result = playground
+        .torii(&["status", "--token", token.trim()], "")
+        .await;
     assert!(result.unwrap_err().to_string().contains("revoked"));
 
     // A zone issues tokens for its own proxies without having the mesh's private signing key.
-    let secrets = site
+    let secrets = playground
         .torii_in("east", &["get", "secrets", "-o", "yaml"], "")
         .await
         .unwrap();
@@ -82,17 +100,17 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         "{secrets}"
     );
     let generate = ["generate", "dataplane-token", "--name", "gw"];
-    site.torii_in("east", &generate, "").await.unwrap();
-    site.stop().await;
+    playground.torii_in("east", &generate, "").await.unwrap();
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn status_reports_expiring_revoked_and_expired_credentials() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     wait_for_status(
-        &site,
+        &playground,
         "status lists the zone token's expiration",
         |status| {
             status
@@ -103,9 +121,9 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
     )
     .await;
     let revoke = ["tokens", "revoke", "--name", "east"];
-    site.torii(&revoke, "").await.unwrap();
+    playground.torii(&revoke, "").await.unwrap();
     wait_for_status(
-        &site,
+        &playground,
         "status reports that the zone token was revoked",
         |status| {
             let mut zones = status.zones.iter();
@@ -131,21 +149,27 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
          selectors: [{{match: {{kuma.io/service: shop}}}}]\nconf:\n  listeners:\n  - port: 8443\n    protocol: HTTPS\n    \
          hostname: a.test\n    tls: {{mode: TERMINATE, certificates: [{{secret: site}}]}}\n"
     );
-    let waited = site.torii(&["apply", "-f", "-", "--wait=3s"], &yaml).await;
+    let waited = playground
+        .torii(&["apply", "-f", "-", "--wait=3s"], &yaml)
+        .await;
     let stderr = expect_exit_code(3, waited);
     assert!(
         stderr.contains("the certificate expired 20 days ago"),
         "{stderr}"
     );
-    wait_for_status(&site, "status reports the expired certificate", |status| {
-        let mut problems = status.problems.iter();
-        problems.any(|problem| {
-            problem.resource == "Secret default/site"
-                && problem.reason.contains("expired 20 days ago")
-        })
-    })
+    wait_for_status(
+        &playground,
+        "status reports the expired certificate",
+        |status| {
+            let mut problems = status.problems.iter();
+            problems.any(|problem| {
+                problem.resource == "Secret default/site"
+                    && problem.reason.contains("expired 20 days ago")
+            })
+        },
+    )
     .await;
-    let secrets = site.torii(&["get", "secrets"], "").await.unwrap();
+    let secrets = playground.torii(&["get", "secrets"], "").await.unwrap();
     assert!(secrets.contains("expired"), "{secrets}");
-    site.stop().await;
+    playground.stop().await;
 }

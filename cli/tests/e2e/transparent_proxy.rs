@@ -134,17 +134,17 @@ $install --user daemon
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unmodified_application_resolves_mesh_and_external_hostnames() {
-    const NAME: &str =
+    const TEST_NAME: &str =
         "transparent_proxy::unmodified_application_resolves_mesh_and_external_hostnames";
-    const INSIDE: &str = "TORII_TEST_INSIDE";
-    if std::env::var_os(INSIDE).is_some() {
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
+    if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
         run_in_namespace().await;
         return;
     }
     let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
         return;
     };
-    rerun_in_namespace(NAME, INSIDE, &envoy);
+    rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
 /// Reruns the test named `test` in new namespaces with the environment variable `marker` set, and
@@ -182,15 +182,15 @@ pub(crate) fn proxy_command() -> Command {
 
 /// Starts a sidecar in the first zone as the proxy user, with its files in `dir`. `LOCAL_IP` in
 /// `document` is replaced with the zone's address.
-pub(crate) async fn start_proxy(site: &Playground, dir: &Path, document: &str) -> ChildGuard {
+pub(crate) async fn start_proxy(playground: &Playground, dir: &Path, document: &str) -> ChildGuard {
     std::os::unix::fs::chown(dir, Some(PROXY_UID), Some(PROXY_UID)).unwrap();
     let [file, token_file] = ["proxy.yaml", "token"].map(|name| dir.join(name));
-    let layout = site.layout();
+    let layout = playground.layout();
     let zone = layout.zone_address(0);
     std::fs::write(&file, document.replace("LOCAL_IP", &zone.to_string())).unwrap();
     let file_name = file.to_str().unwrap();
     let arguments = ["generate", "dataplane-token", "--dataplane-file", file_name];
-    std::fs::write(&token_file, site.torii(&arguments, "").await.unwrap()).unwrap();
+    std::fs::write(&token_file, playground.torii(&arguments, "").await.unwrap()).unwrap();
     let mut proxy = proxy_command();
     proxy.args(["--cp-address", &format!("https://{zone}:5678")]);
     let ca = layout.zone_ca(&layout.zones[0]);
@@ -225,7 +225,7 @@ async fn run_in_namespace() {
     let bootstrap = json!({ "bootstrap": STANDARD.encode(bootstrap(&dns_socket).to_string()) });
     let zone = StubServer::https(&[StubReply::respond(200, &bootstrap.to_string())]).await;
     let ca = dir.path().join("ca.crt");
-    std::fs::write(&ca, &zone.ca).unwrap();
+    std::fs::write(&ca, &zone.ca_pem).unwrap();
 
     let install = |flags: &[&str]| {
         let mut install = Command::new(binary());
@@ -387,11 +387,11 @@ pub(crate) fn start_fake_resolver() {
     std::thread::spawn(move || {
         let mut packet = [0; 1500];
         while let Ok((length, from)) = socket.recv_from(&mut packet) {
-            let name = packet[12..length]
+            let name_length = packet[12..length]
                 .iter()
                 .position(|byte| *byte == 0)
                 .unwrap();
-            let end = 12 + name + 5;
+            let end = 12 + name_length + 5;
             let mut response = packet[..end].to_vec();
             response[2..12].copy_from_slice(&[0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
             let is_unknown = response.windows(7).any(|window| window == b"unknown");

@@ -28,11 +28,11 @@ fn unpack(dir: &Path) {
 async fn deployment_from_fixture() -> Playground {
     let mut options = without_envoy().nodes(1).zones(&["east"]);
     options.apps = false;
-    let site = Playground::start(options).await.unwrap();
-    for server in site.servers() {
+    let playground = Playground::start(options).await.unwrap();
+    for server in playground.servers() {
         server.kill9().await;
     }
-    let layout = site.layout();
+    let layout = playground.layout();
     for dir in [layout.cluster_dir(), layout.file("data")] {
         fs::remove_dir_all(dir).unwrap();
     }
@@ -43,19 +43,19 @@ async fn deployment_from_fixture() -> Playground {
         let prefix = format!("//127.0.{}.", layout.net);
         fs::write(path, context.replace("//127.0.1.", &prefix)).unwrap();
     }
-    site
+    playground
 }
 
 /// Runs a command against the global control plane. Arguments are separated by spaces.
-async fn in_global(site: &Playground, command: &str) -> String {
+async fn in_global(playground: &Playground, command: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
-    site.torii(&arguments, "").await.unwrap()
+    playground.torii(&arguments, "").await.unwrap()
 }
 
 /// Like [`in_global`], against zone `east`.
-async fn in_zone(site: &Playground, command: &str) -> String {
+async fn in_zone(playground: &Playground, command: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
-    site.torii_in("east", &arguments, "").await.unwrap()
+    playground.torii_in("east", &arguments, "").await.unwrap()
 }
 
 fn json(text: &str) -> Value {
@@ -68,52 +68,55 @@ fn assert_contains(text: &str, expected: &str) {
 }
 
 /// Checks the resources that both the global data directory and the backup contain.
-async fn assert_global_resources(site: &Playground) {
+async fn assert_global_resources(playground: &Playground) {
     for (resource, expected) in [
         ("mesh default", "enabledBackend: builtin"),
         ("secret password", PASSWORD),
         ("meshgateway edge", "secret: shop-cert"),
         ("meshgatewayroute shop", "kuma.io/service: shop"),
     ] {
-        let stored = in_global(site, &format!("get {resource} -o yaml")).await;
+        let stored = in_global(playground, &format!("get {resource} -o yaml")).await;
         assert_contains(&stored, expected);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_directories_of_earlier_build_open() {
-    let site = deployment_from_fixture().await;
-    let file = |name| site.layout().file(name);
+    let playground = deployment_from_fixture().await;
+    let file = |name| playground.layout().file(name);
     let recorded = |name| json(&fs::read_to_string(file(name)).unwrap());
 
     // The zone serves its stored state while the global control plane is down.
-    let zone = &site.zone("east").unwrap().control_plane;
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
-    let explanation = in_zone(&site, "explain https://shop.example.com:8443/").await;
+    playground.wait_zone_ready("east").await.unwrap();
+    let explanation = in_zone(&playground, "explain https://shop.example.com:8443/").await;
     assert_contains(&explanation, "MeshGatewayRoute default/shop");
     assert_contains(&explanation, "serving the last known good version");
     // `names` is the earlier spelling of `hostnames`.
     for command in ["get hostnames -o json", "get names -o json"] {
-        let hostnames = json(&in_zone(&site, command).await);
+        let hostnames = json(&in_zone(&playground, command).await);
         assert_eq!(hostnames, recorded("hostnames.json"));
     }
-    let ingress = json(&in_zone(&site, "get zoneingress ingress-1 -o json").await);
+    let ingress = json(&in_zone(&playground, "get zoneingress ingress-1 -o json").await);
     assert_eq!(ingress["labels"]["torii.io/tunnels-at"], "9000");
     // `torii audit` fails if the hash chain is broken.
-    assert_contains(&in_zone(&site, "audit").await, "default/shop-1 created");
+    assert_contains(
+        &in_zone(&playground, "audit").await,
+        "default/shop-1 created",
+    );
 
-    site.global(0).unwrap().start().await.unwrap();
-    site.global_ready(0).await.unwrap();
+    playground.global(0).unwrap().start().await.unwrap();
+    playground.wait_global_ready(0).await.unwrap();
     // The node certificate has expired and lacks the new address, so the node must renew it first.
     wait_until("the REST API is reachable", DEADLINE, || async {
-        site.status().await.map_err(|error| error.to_string())
+        playground.status().await.map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    assert_global_resources(&site).await;
+    assert_global_resources(&playground).await;
 
-    let audit = json(&in_global(&site, "audit -o json").await);
+    let audit = json(&in_global(&playground, "audit -o json").await);
     let old_audit = recorded("audit.json");
     let old_records = old_audit.as_array().unwrap();
     assert_eq!(audit.as_array().unwrap()[..old_records.len()], *old_records);
@@ -121,30 +124,30 @@ async fn data_directories_of_earlier_build_open() {
     let with_token = async |name| {
         let path = file(name).display().to_string();
         let arguments = ["get", "meshes", "--token-file", &path];
-        site.torii(&arguments, "").await
+        playground.torii(&arguments, "").await
     };
     with_token("operator.token").await.unwrap();
     let rejection = with_token("revoked.token").await.unwrap_err();
     assert_contains(&rejection.to_string(), "is revoked");
 
     // The CA rotation resumes where it stopped.
-    assert_contains(&in_global(&site, "global ca").await, "user operator");
-    in_global(&site, "global ca --rotate --assume-trusted operator").await;
+    assert_contains(&in_global(&playground, "global ca").await, "user operator");
+    in_global(&playground, "global ca --rotate --assume-trusted operator").await;
 
     // A new write survives a restart and reaches the zone, which still uses its old token.
     let secret = "type: Secret\nmesh: default\nname: password\ndata: Y2hhbmdlZA==\n";
-    site.apply(secret).await.unwrap();
-    site.global(0).unwrap().restart().await.unwrap();
-    site.global_ready(0).await.unwrap();
+    playground.apply(secret).await.unwrap();
+    playground.global(0).unwrap().restart().await.unwrap();
+    playground.wait_global_ready(0).await.unwrap();
     let get_secret = "get secret password -o yaml";
-    assert_contains(&in_global(&site, get_secret).await, "Y2hhbmdlZA==");
+    assert_contains(&in_global(&playground, get_secret).await, "Y2hhbmdlZA==");
     wait_until("the zone has the new Secret", DEADLINE, || async {
-        let stored = in_zone(&site, get_secret).await;
+        let stored = in_zone(&playground, get_secret).await;
         stored.contains("Y2hhbmdlZA==").then_some(()).ok_or(stored)
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -153,18 +156,24 @@ async fn backup_of_earlier_build_verifies_and_restores() {
     unpack(dir.path());
     let path = |name| dir.path().join(name).display().to_string();
     let (backup, keys) = (path("global.backup"), path("backup.keys"));
-    let site = Playground::start(without_envoy().nodes(1).zones(&[])).await;
-    let site = site.unwrap();
+    let playground = Playground::start(without_envoy().nodes(1).zones(&[])).await;
+    let playground = playground.unwrap();
 
     let verify = ["global", "snapshot", "verify", &backup, "--key-file", &keys];
-    assert_contains(&site.torii(&verify, "").await.unwrap(), "33 resources");
+    assert_contains(
+        &playground.torii(&verify, "").await.unwrap(),
+        "33 resources",
+    );
     let mut restore = verify.to_vec();
     restore[2] = "restore";
     restore.push("--yes");
-    site.torii(&restore, "").await.unwrap();
+    playground.torii(&restore, "").await.unwrap();
 
-    assert_global_resources(&site).await;
-    assert_contains(&in_global(&site, "audit").await, "restored from a backup");
-    site.apply("type: Mesh\nname: added\n").await.unwrap();
-    site.stop().await;
+    assert_global_resources(&playground).await;
+    assert_contains(
+        &in_global(&playground, "audit").await,
+        "restored from a backup",
+    );
+    playground.apply("type: Mesh\nname: added\n").await.unwrap();
+    playground.stop().await;
 }

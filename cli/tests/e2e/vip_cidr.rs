@@ -22,16 +22,16 @@ const IPV6_SETUP: &str =
 
 #[tokio::test(flavor = "multi_thread")]
 async fn vips_move_to_configured_cidr() {
-    const NAME: &str = "vip_cidr::vips_move_to_configured_cidr";
-    const INSIDE: &str = "TORII_TEST_INSIDE";
-    if std::env::var_os(INSIDE).is_some() {
+    const TEST_NAME: &str = "vip_cidr::vips_move_to_configured_cidr";
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
+    if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
         run_in_namespace().await;
         return;
     }
     let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
         return;
     };
-    rerun_in_namespace(NAME, INSIDE, &envoy);
+    rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
 /// Runs a shell script in the test's namespace.
@@ -90,14 +90,14 @@ async fn check_ipv6(control_plane: &Server) {
 async fn run_in_namespace() {
     shell(IPV6_SETUP);
     let options = with_envoy().unwrap();
-    let site = Playground::start(options.nodes(1).zones(&[ZONE]))
+    let playground = Playground::start(options.nodes(1).zones(&[ZONE]))
         .await
         .unwrap();
     let mut install = Command::new(binary());
     install.args(["install", "transparent-proxy", "--user", "daemon"]);
     run_command(install).unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let _client = start_proxy(&site, dir.path(), CLIENT).await;
+    let _client = start_proxy(&playground, dir.path(), CLIENT).await;
 
     let wait_for_vip = async |network: &str| {
         let description = format!("the hostname is reachable at a VIP starting with {network}");
@@ -110,7 +110,7 @@ async fn run_in_namespace() {
         reached.await.unwrap()
     };
     let global_vip = wait_for_vip("240.").await;
-    let control_plane = &site.zone(ZONE).unwrap().control_plane;
+    let control_plane = &playground.zone(ZONE).unwrap().control_plane;
     control_plane.set_flag("--vip-cidr", "198.18.0.0/15");
     control_plane.restart().await.unwrap();
     let zone_vip = wait_for_vip("198.1").await;
@@ -144,5 +144,5 @@ async fn run_in_namespace() {
         warnings == 1 && error.contains("\"2001:4860::/64\""),
         "{error}"
     );
-    site.stop().await;
+    playground.stop().await;
 }

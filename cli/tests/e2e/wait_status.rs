@@ -20,104 +20,105 @@ pub(crate) fn expect_exit_code(code: u8, result: Result<String, PlaygroundError>
     }
 }
 
-async fn check_status(site: &Playground) -> Result<String, PlaygroundError> {
-    site.torii(&["status", "--check"], "").await
+async fn check_status(playground: &Playground) -> Result<String, PlaygroundError> {
+    playground.torii(&["status", "--check"], "").await
 }
 
 /// Applies a route change with `--wait`.
 async fn apply_change(
-    site: &Playground,
+    playground: &Playground,
     value: &str,
     wait: &str,
 ) -> Result<String, PlaygroundError> {
     let wait = format!("--wait={wait}");
     let route = route_with_header("x-change", value);
-    site.torii(&["apply", "-f", "-", &wait], &route).await
+    playground.torii(&["apply", "-f", "-", &wait], &route).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east", "west"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
-    let output = apply_change(&site, "before", "60s").await.unwrap();
+    let output = apply_change(&playground, "before", "60s").await.unwrap();
     assert!(output.contains("east default/gateway-east"), "{output}");
-    check_status(&site).await.unwrap();
+    check_status(&playground).await.unwrap();
 
-    site.gateway("west").unwrap().kill9().await;
-    let stderr = expect_exit_code(3, apply_change(&site, "one", "15s").await);
+    playground.gateway("west").unwrap().kill9().await;
+    let stderr = expect_exit_code(3, apply_change(&playground, "one", "15s").await);
     assert!(
         stderr.contains("disconnected: zone west, default/gateway-west"),
         "{stderr}"
     );
-    expect_exit_code(3, check_status(&site).await);
+    expect_exit_code(3, check_status(&playground).await);
 
     // The state survives a restart of both the zone and the global control plane.
-    site.zone("west")
+    playground
+        .zone("west")
         .unwrap()
         .control_plane
         .restart()
         .await
         .unwrap();
-    site.global(0).unwrap().restart().await.unwrap();
-    site.zone_ready("west").await.unwrap();
-    site.global_ready(0).await.unwrap();
-    let stderr = expect_exit_code(3, apply_change(&site, "two", "15s").await);
+    playground.global(0).unwrap().restart().await.unwrap();
+    playground.wait_zone_ready("west").await.unwrap();
+    playground.wait_global_ready(0).await.unwrap();
+    let stderr = expect_exit_code(3, apply_change(&playground, "two", "15s").await);
     assert!(
         stderr.contains("disconnected: zone west, default/gateway-west"),
         "{stderr}"
     );
 
     let delete = ["delete", "dataplane", "gateway-west"];
-    site.torii_in("west", &delete, "").await.unwrap();
-    let output = apply_change(&site, "three", "60s").await.unwrap();
+    playground.torii_in("west", &delete, "").await.unwrap();
+    let output = apply_change(&playground, "three", "60s").await.unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
-    check_status(&site).await.unwrap();
-    site.stop().await;
+    check_status(&playground).await.unwrap();
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gracefully_stopped_gateway_is_not_expected() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east", "west"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
-    site.gateway("west").unwrap().stop().await;
-    let output = apply_change(&site, "one", "60s").await.unwrap();
+    playground.gateway("west").unwrap().stop().await;
+    let output = apply_change(&playground, "one", "60s").await.unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
-    check_status(&site).await.unwrap();
-    site.gateway("east").unwrap().stop().await;
-    let stderr = expect_exit_code(3, apply_change(&site, "two", "20s").await);
+    check_status(&playground).await.unwrap();
+    playground.gateway("east").unwrap().stop().await;
+    let stderr = expect_exit_code(3, apply_change(&playground, "two", "20s").await);
     assert!(stderr.contains("no gateway serves"), "{stderr}");
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hung_envoy_fails_wait_until_it_resumes() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let gateway = site.gateway("east").unwrap();
+    let gateway = playground.gateway("east").unwrap();
     gateway.freeze(true).await;
-    let stderr = expect_exit_code(3, apply_change(&site, "one", "12s").await);
+    let stderr = expect_exit_code(3, apply_change(&playground, "one", "12s").await);
     assert!(stderr.contains("has not responded"), "{stderr}");
-    expect_exit_code(3, check_status(&site).await);
+    expect_exit_code(3, check_status(&playground).await);
     gateway.freeze(false).await;
-    apply_change(&site, "two", "60s").await.unwrap();
-    wait_for_change_header(&site, "the resumed gateway serves the change", "two").await;
-    site.stop().await;
+    apply_change(&playground, "two", "60s").await.unwrap();
+    wait_for_change_header(&playground, "the resumed gateway serves the change", "two").await;
+    playground.stop().await;
 }
 
 /// Regression test: an Envoy crash was treated as a graceful stop, so the gateway was not reported.
 #[tokio::test(flavor = "multi_thread")]
 async fn crashed_envoy_is_reported_as_disconnected() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let log = std::fs::read_to_string(site.gateway("east").unwrap().log()).unwrap();
+    let log = std::fs::read_to_string(playground.gateway("east").unwrap().log()).unwrap();
     let started = log.lines().find(|line| line.contains("started Envoy"));
     let digits = |text: &str| {
         text.chars()
@@ -131,20 +132,20 @@ async fn crashed_envoy_is_reported_as_disconnected() {
         .status();
     assert!(killed.unwrap().success());
     wait_until("status reports the lost connection", DEADLINE, || async {
-        let status = site.torii(&["status"], "").await;
+        let status = playground.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         let is_reported = status.contains("connection lost: ");
         is_reported.then_some(()).ok_or(status)
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unserved_listener_fails_every_wait() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let secure = format!(
@@ -152,7 +153,7 @@ async fn unserved_listener_fails_every_wait() {
         gateway()
     );
     for _ in 0..2 {
-        let applied = site
+        let applied = playground
             .torii(&["apply", "-f", "-", "--wait=30s"], &secure)
             .await;
         let stderr = expect_exit_code(3, applied);
@@ -162,61 +163,62 @@ async fn unserved_listener_fails_every_wait() {
             "the error must name the Secret: {stderr}"
         );
     }
-    expect_exit_code(3, check_status(&site).await);
+    expect_exit_code(3, check_status(&playground).await);
 
     // Deleting the gateway's Dataplane clears its problems.
-    site.gateway("east").unwrap().kill9().await;
+    playground.gateway("east").unwrap().kill9().await;
     let delete = ["delete", "dataplane", "gateway-east"];
-    site.torii_in("east", &delete, "").await.unwrap();
+    playground.torii_in("east", &delete, "").await.unwrap();
     wait_until("status --check succeeds", DEADLINE, || async {
-        let checked = check_status(&site).await;
+        let checked = check_status(&playground).await;
         checked.map(drop).map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shadowed_mesh_gateway_is_reported() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let second = gateway()
         .replace("name: edge-gateway", "name: second")
         .replace("port: 8080", "port: 8090");
-    let applied = site
+    let applied = playground
         .torii(&["apply", "-f", "-", "--wait=30s"], &second)
         .await;
     let stderr = expect_exit_code(3, applied);
     let expected = "MeshGateway default/edge-gateway: selectors: is shadowed by second";
     assert!(stderr.contains(expected), "{stderr}");
-    site.torii(&["delete", "meshgateway", "second", "--wait"], "")
+    playground
+        .torii(&["delete", "meshgateway", "second", "--wait"], "")
         .await
         .unwrap();
-    check_status(&site).await.unwrap();
-    site.stop().await;
+    check_status(&playground).await.unwrap();
+    playground.stop().await;
 }
 
 /// Both Envoys bind the port, and the kernel distributes connections between them.
 #[tokio::test(flavor = "multi_thread")]
 async fn port_conflict_is_reported_while_both_gateways_run() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = site.layout().zone_address(0);
+    let address = playground.layout().zone_address(0);
     let other = |text: &str| text.replace("edge-gateway", "other-gateway");
     let resources = route_with_header("x-change", "other");
     let resources = format!("{}---\n{}", other(&gateway()), other(&resources));
-    site.apply(&resources).await.unwrap();
-    check_status(&site).await.unwrap();
+    playground.apply(&resources).await.unwrap();
+    check_status(&playground).await.unwrap();
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: gateway-other\nnetworking:\n  address: {address}\n  gateway:\n    \
          type: BUILTIN\n    tags: {{kuma.io/service: other-gateway}}\n"
     );
-    let second = site.proxy("east", "gateway-other", &dataplane).await;
+    let second = playground.proxy("east", "gateway-other", &dataplane).await;
     let second = second.unwrap();
     let url = format!("http://{address}:8080/");
     wait_until("both gateways receive requests", DEADLINE, || async {
@@ -234,34 +236,34 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
     .unwrap();
     let expected = format!("also listens on port 8080 of {address}");
     wait_until("status reports the port conflict", DEADLINE, || async {
-        let status = site.torii(&["status"], "").await;
+        let status = playground.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         status.contains(&expected).then_some(()).ok_or(status)
     })
     .await
     .unwrap();
-    expect_exit_code(3, check_status(&site).await);
+    expect_exit_code(3, check_status(&playground).await);
 
     second.stop().await;
     wait_until("status --check succeeds", DEADLINE, || async {
-        let checked = check_status(&site).await;
+        let checked = check_status(&playground).await;
         checked.map(drop).map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listener_binds_without_new_change_once_port_is_free() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = site.layout().zone_address(0);
+    let address = playground.layout().zone_address(0);
     let blocker = std::net::TcpListener::bind((address, 8090)).unwrap();
     let conflicting = format!("{}    - {{port: 8090, protocol: HTTP}}\n", gateway());
-    let applied = site
+    let applied = playground
         .torii(&["apply", "-f", "-", "--wait=30s"], &conflicting)
         .await;
     let stderr = expect_exit_code(3, applied);
@@ -271,28 +273,28 @@ async fn listener_binds_without_new_change_once_port_is_free() {
         "the listener binds and status --check succeeds",
         DEADLINE,
         || async {
-            let status = site.torii(&["status", "--check"], "").await;
+            let status = playground.torii(&["status", "--check"], "").await;
             status.map(|_| ()).map_err(|error| error.to_string())
         },
     )
     .await
     .unwrap();
     std::net::TcpStream::connect((address, 8090)).unwrap();
-    site.stop().await;
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_reports_its_gateways_while_global_is_down() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.global(0).unwrap().stop().await;
+    playground.global(0).unwrap().stop().await;
     wait_until(
         "the zone reports that it is disconnected",
         DEADLINE,
         || async {
-            let status = site.torii_in("east", &["status"], "").await;
+            let status = playground.torii_in("east", &["status"], "").await;
             let status = status.map_err(|error| error.to_string())?;
             (status.contains("is not syncing from the global control plane")
                 && status.contains("acknowledged"))
@@ -302,5 +304,5 @@ async fn zone_reports_its_gateways_while_global_is_down() {
     )
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }

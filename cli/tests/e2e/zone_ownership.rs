@@ -24,30 +24,41 @@ fn secret(value: &str) -> String {
 
 /// Waits until the output of `command` contains `expected`. Runs it against `zone`, or the global
 /// control plane if `None`.
-async fn wait_for_output(site: &Playground, zone: Option<&str>, command: &[&str], expected: &str) {
-    wait_for_match(site, zone, command, |output| output.contains(expected)).await;
+async fn wait_for_output(
+    playground: &Playground,
+    zone: Option<&str>,
+    command: &[&str],
+    expected: &str,
+) {
+    wait_for_match(playground, zone, command, |output| {
+        output.contains(expected)
+    })
+    .await;
 }
 
 /// Waits until the output of `command` no longer contains `unexpected`.
 async fn wait_for_absence(
-    site: &Playground,
+    playground: &Playground,
     zone: Option<&str>,
     command: &[&str],
     unexpected: &str,
 ) {
-    wait_for_match(site, zone, command, |output| !output.contains(unexpected)).await;
+    wait_for_match(playground, zone, command, |output| {
+        !output.contains(unexpected)
+    })
+    .await;
 }
 
 async fn wait_for_match(
-    site: &Playground,
+    playground: &Playground,
     zone: Option<&str>,
     command: &[&str],
     matches: impl Fn(&str) -> bool,
 ) {
     wait_until(&format!("{command:?}"), DEADLINE, || async {
         let output = match zone {
-            Some(zone) => site.torii_in(zone, command, "").await,
-            None => site.torii(command, "").await,
+            Some(zone) => playground.torii_in(zone, command, "").await,
+            None => playground.torii(command, "").await,
         };
         let output = output.map_err(|error| error.to_string())?;
         matches(&output).then_some(()).ok_or(output)
@@ -60,28 +71,30 @@ async fn wait_for_match(
 /// deleted its copies.
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_recovers_dataplanes_from_global_after_disk_loss() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.torii_in("east", &["apply", "-f", "-"], BLUE)
+    playground
+        .torii_in("east", &["apply", "-f", "-"], BLUE)
         .await
         .unwrap();
-    wait_for_output(&site, None, &["get", "dataplanes"], "blue").await;
+    wait_for_output(&playground, None, &["get", "dataplanes"], "blue").await;
 
-    let zone = &site.zone("east").unwrap().control_plane;
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.kill9().await;
-    std::fs::remove_dir_all(site.layout().data_dir("east")).unwrap();
+    std::fs::remove_dir_all(playground.layout().data_dir("east")).unwrap();
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
-    wait_for_output(&site, Some("east"), &["get", "dataplanes"], "blue").await;
+    playground.wait_zone_ready("east").await.unwrap();
+    wait_for_output(&playground, Some("east"), &["get", "dataplanes"], "blue").await;
     // The zone owns the recovered Dataplane again, so a change syncs to the global control plane.
     let changed = BLUE.replace("9001", "9002");
-    site.torii_in("east", &["apply", "-f", "-"], &changed)
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &changed)
         .await
         .unwrap();
     let get = ["get", "dataplane", "blue", "-o", "yaml"];
-    wait_for_output(&site, None, &get, "9002").await;
-    site.stop().await;
+    wait_for_output(&playground, None, &get, "9002").await;
+    playground.stop().await;
 }
 
 /// Regression test: losing the store deleted the zone's Secrets, including the signing keys for all
@@ -89,16 +102,18 @@ async fn zone_recovers_dataplanes_from_global_after_disk_loss() {
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_keeps_its_secrets_after_store_loss() {
     const KEY: &str = "dataplane-token-signing-key-default-1000000";
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.torii_in("east", &["apply", "-f", "-"], &secret("old"))
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &secret("old"))
         .await
         .unwrap();
     let get = ["get", "secret", "shop", "-o", "yaml"];
-    let before = site.torii_in("east", &get, "").await.unwrap();
-    let dir = site.layout().data_dir("east");
-    site.torii_in("east", &["generate", "dataplane-token", "--name", "a"], "")
+    let before = playground.torii_in("east", &get, "").await.unwrap();
+    let dir = playground.layout().data_dir("east");
+    playground
+        .torii_in("east", &["generate", "dataplane-token", "--name", "a"], "")
         .await
         .unwrap();
     wait_until(
@@ -117,18 +132,18 @@ async fn zone_keeps_its_secrets_after_store_loss() {
     .await
     .unwrap();
 
-    let zone = &site.zone("east").unwrap().control_plane;
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.kill9().await;
     std::fs::remove_dir_all(dir.join("store")).unwrap();
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
+    playground.wait_zone_ready("east").await.unwrap();
     // The existing admin token still works.
-    let after = site.torii_in("east", &get, "").await.unwrap();
+    let after = playground.torii_in("east", &get, "").await.unwrap();
     assert_eq!(secret_data(&after), secret_data(&before));
-    let keys = site.torii_in("east", &["get", "secrets"], "").await;
+    let keys = playground.torii_in("east", &["get", "secrets"], "").await;
     let keys = keys.unwrap();
     assert!(keys.contains(KEY), "{keys}");
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Regression test: a standby had only the CA and keys, so it could serve nothing until it reached
@@ -141,16 +156,17 @@ name: old
 selectors: [{match: {kuma.io/service: edge}}]
 conf: {listeners: [{port: 9999, protocol: HTTP}]}
 ";
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let (dir, layout) = (site.layout().data_dir("east"), site.layout());
-    site.apply(GATEWAY).await.unwrap();
-    site.torii_in("east", &["apply", "-f", "-"], BLUE)
+    let (dir, layout) = (playground.layout().data_dir("east"), playground.layout());
+    playground.apply(GATEWAY).await.unwrap();
+    playground
+        .torii_in("east", &["apply", "-f", "-"], BLUE)
         .await
         .unwrap();
-    wait_for_output(&site, Some("east"), &["get", "meshgateways"], "old").await;
-    wait_for_output(&site, None, &["get", "dataplanes"], "blue").await;
+    wait_for_output(&playground, Some("east"), &["get", "meshgateways"], "old").await;
+    wait_for_output(&playground, None, &["get", "dataplanes"], "blue").await;
     // Fetch the standby snapshot, as `torii-kube failover` does.
     let token = std::fs::read_to_string(dir.join("admin-token")).unwrap();
     let curl = tokio::process::Command::new("curl")
@@ -165,49 +181,55 @@ conf: {listeners: [{port: 9999, protocol: HTTP}]}
     let snapshot = curl.await.unwrap();
     assert!(snapshot.status.success(), "{snapshot:?}");
 
-    let (global, zone) = (site.global(0).unwrap(), site.zone("east").unwrap());
+    let (global, zone) = (
+        playground.global(0).unwrap(),
+        playground.zone("east").unwrap(),
+    );
     zone.control_plane.kill9().await;
     // The snapshot predates this deletion, so the zone has the gateway again while the global
     // control plane is down.
-    site.torii(&["delete", "meshgateway", "old"], "")
+    playground
+        .torii(&["delete", "meshgateway", "old"], "")
         .await
         .unwrap();
     global.stop().await;
     std::fs::remove_dir_all(dir.join("store")).unwrap();
     std::fs::write(dir.join("standby.backup"), snapshot.stdout).unwrap();
     zone.control_plane.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
-    wait_for_output(&site, Some("east"), &["get", "meshgateways"], "old").await;
+    playground.wait_zone_ready("east").await.unwrap();
+    wait_for_output(&playground, Some("east"), &["get", "meshgateways"], "old").await;
     wait_for_output(
-        &site,
+        &playground,
         Some("east"),
         &["status"],
         "serving the previous control plane's state",
     )
     .await;
     let green = BLUE.replace("blue", "green");
-    site.torii_in("east", &["apply", "-f", "-"], &green)
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &green)
         .await
         .unwrap();
-    site.torii_in("east", &["delete", "dataplane", "blue"], "")
+    playground
+        .torii_in("east", &["delete", "dataplane", "blue"], "")
         .await
         .unwrap();
 
     global.start().await.unwrap();
-    site.global_ready(0).await.unwrap();
+    playground.wait_global_ready(0).await.unwrap();
     // The zone is authoritative for its own resources, and the global control plane for the rest.
-    wait_for_output(&site, None, &["get", "dataplanes"], "green").await;
-    wait_for_absence(&site, None, &["get", "dataplanes"], "blue").await;
-    wait_for_absence(&site, Some("east"), &["get", "meshgateways"], "old").await;
-    wait_for_absence(&site, Some("east"), &["get", "dataplanes"], "blue").await;
+    wait_for_output(&playground, None, &["get", "dataplanes"], "green").await;
+    wait_for_absence(&playground, None, &["get", "dataplanes"], "blue").await;
+    wait_for_absence(&playground, Some("east"), &["get", "meshgateways"], "old").await;
+    wait_for_absence(&playground, Some("east"), &["get", "dataplanes"], "blue").await;
     wait_for_absence(
-        &site,
+        &playground,
         Some("east"),
         &["status"],
         "serving the previous control plane's state",
     )
     .await;
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Returns the `data` line of a Secret's YAML.
@@ -218,18 +240,22 @@ fn secret_data(secret: &str) -> Option<&str> {
 /// Regression test: a zone Secret silently shadowed a global Secret with the same name.
 #[tokio::test(flavor = "multi_thread")]
 async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.torii_in("east", &["apply", "-f", "-"], &secret("old"))
+    playground
+        .torii_in("east", &["apply", "-f", "-"], &secret("old"))
         .await
         .unwrap();
-    site.apply(&secret("new")).await.unwrap();
+    playground.apply(&secret("new")).await.unwrap();
     wait_until(
         "the global status reports the conflict",
         DEADLINE,
         || async {
-            let status = site.status().await.map_err(|error| error.to_string())?;
+            let status = playground
+                .status()
+                .await
+                .map_err(|error| error.to_string())?;
             let problems = &status.zones[0].problems;
             let is_reported = problems.iter().any(|problem| {
                 problem.resource == "Secret default/shop" && problem.reason.contains("same name")
@@ -241,13 +267,17 @@ async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
     )
     .await
     .unwrap();
-    site.torii_in("east", &["delete", "secret", "shop"], "")
+    playground
+        .torii_in("east", &["delete", "secret", "shop"], "")
         .await
         .unwrap();
     let get = ["get", "secret", "shop", "-o", "yaml"];
-    wait_for_output(&site, Some("east"), &get, "bmV3").await;
+    wait_for_output(&playground, Some("east"), &get, "bmV3").await;
     wait_until("status reports no problems", DEADLINE, || async {
-        let status = site.status().await.map_err(|error| error.to_string())?;
+        let status = playground
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         let problems = &status.zones[0].problems;
         problems
             .is_empty()
@@ -256,5 +286,5 @@ async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }

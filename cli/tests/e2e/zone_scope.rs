@@ -17,35 +17,38 @@ fn mesh(name: &str, zones: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.apply(&mesh("closed", "west")).await.unwrap();
-    site.apply(&mesh("open", "east,west")).await.unwrap();
+    playground.apply(&mesh("closed", "west")).await.unwrap();
+    playground.apply(&mesh("open", "east,west")).await.unwrap();
     let get = ["get", "secrets", "--mesh", "closed"];
     wait_until("the zone receives the second mesh", DEADLINE, || async {
-        let meshes = site.torii_in("east", &["get", "meshes"], "").await;
+        let meshes = playground.torii_in("east", &["get", "meshes"], "").await;
         let meshes = meshes.map_err(|error| error.to_string())?;
         assert!(!meshes.contains("closed"), "{meshes}");
         meshes.contains("open").then_some(()).ok_or(meshes)
     })
     .await
     .unwrap();
-    let output = site.torii(&["describe", "mesh", "closed"], "").await;
+    let output = playground.torii(&["describe", "mesh", "closed"], "").await;
     assert!(output.unwrap().contains("private keys: none"));
 
-    site.apply(&mesh("closed", "west,east")).await.unwrap();
+    playground
+        .apply(&mesh("closed", "west,east"))
+        .await
+        .unwrap();
     wait_until("the zone receives the mesh's keys", DEADLINE, || async {
-        let secrets = site.torii_in("east", &get, "").await;
+        let secrets = playground.torii_in("east", &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         let key = "dataplane-token-signing-public-key-closed-1";
         secrets.contains(key).then_some(()).ok_or(secrets)
     })
     .await
     .unwrap();
-    site.apply(&mesh("closed", "west")).await.unwrap();
+    playground.apply(&mesh("closed", "west")).await.unwrap();
     wait_until("the mesh is removed from the zone", DEADLINE, || async {
-        let meshes = site.torii_in("east", &["get", "meshes"], "").await;
+        let meshes = playground.torii_in("east", &["get", "meshes"], "").await;
         let meshes = meshes.map_err(|error| error.to_string())?;
         (!meshes.contains("closed")).then_some(()).ok_or(meshes)
     })
@@ -53,22 +56,25 @@ async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies()
     .unwrap();
 
     // The demo application runs in zone east.
-    let error = site.apply(&mesh("default", "west")).await.unwrap_err();
+    let error = playground
+        .apply(&mesh("default", "west"))
+        .await
+        .unwrap_err();
     let error = error.to_string();
     assert!(error.contains("app-east"), "{error}");
     let accept = ["global", "accept-kuma-zone", "east"];
-    let error = site.torii(&accept, "").await.unwrap_err().to_string();
+    let error = playground.torii(&accept, "").await.unwrap_err().to_string();
     assert!(error.contains("Stop the zone first"), "{error}");
-    site.zone("east").unwrap().control_plane.stop().await;
+    playground.zone("east").unwrap().control_plane.stop().await;
     wait_until("accept-kuma-zone succeeds", DEADLINE, || async {
-        let accepted = site.torii(&accept, "").await;
+        let accepted = playground.torii(&accept, "").await;
         accepted.map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    let audit = site.torii(&["audit"], "").await.unwrap();
+    let audit = playground.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("KumaZone east created"), "{audit}");
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Returns a MeshGateway that selects proxies in `zone` (`*` for all zones), and its certificate
@@ -97,20 +103,30 @@ data: c2VjcmV0
 }
 
 fn find_row<'a>(table: &'a str, secret: &str) -> Option<&'a str> {
-    let names_secret = |find_row: &&str| find_row.split_whitespace().any(|word| word == secret);
+    let names_secret = |row: &&str| row.split_whitespace().any(|column| column == secret);
     table.lines().find(names_secret)
 }
 
 /// Waits until `zone` has synced the current revision and the Secret's presence there matches
 /// `expected`.
-async fn wait_for_secret(site: &Playground, zone: &str, mesh: &str, secret: &str, expected: bool) {
-    let latest = site.status().await.unwrap().revision;
+async fn wait_for_secret(
+    playground: &Playground,
+    zone: &str,
+    mesh: &str,
+    secret: &str,
+    expected: bool,
+) {
+    let latest = playground.status().await.unwrap().revision;
     wait_until("the zone has the expected Secrets", DEADLINE, || async {
-        let status = site.status().await.map_err(|error| error.to_string())?;
+        let status = playground
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         let mut zones = status.zones.iter();
-        let is_synced = zones.any(|it| it.name == zone && it.revision >= latest);
+        let is_synced =
+            zones.any(|zone_status| zone_status.name == zone && zone_status.revision >= latest);
         let get = ["get", "secrets", "--mesh", mesh];
-        let secrets = site.torii_in(zone, &get, "").await;
+        let secrets = playground.torii_in(zone, &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         (is_synced && find_row(&secrets, secret).is_some() == expected)
             .then_some(())
@@ -122,7 +138,7 @@ async fn wait_for_secret(site: &Playground, zone: &str, mesh: &str, secret: &str
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificate_syncs_only_to_zones_selected_by_its_gateway() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     for (zones, east, west) in [
@@ -130,28 +146,28 @@ async fn certificate_syncs_only_to_zones_selected_by_its_gateway() {
         ("*", true, true),
         ("east", true, false),
     ] {
-        site.apply(&gateway_with_secret(zones)).await.unwrap();
-        wait_for_secret(&site, "east", "default", "site", east).await;
-        wait_for_secret(&site, "west", "default", "site", west).await;
-        let output = site.torii(&["get", "secrets"], "").await.unwrap();
+        playground.apply(&gateway_with_secret(zones)).await.unwrap();
+        wait_for_secret(&playground, "east", "default", "site", east).await;
+        wait_for_secret(&playground, "west", "default", "site", west).await;
+        let output = playground.torii(&["get", "secrets"], "").await.unwrap();
         let output = find_row(&output, "site").unwrap();
         assert_eq!(
             (output.contains("east"), output.contains("west")),
             (east, west)
         );
     }
-    let output = site
+    let output = playground
         .torii(&["describe", "secret", "site"], "")
         .await
         .unwrap();
     assert!(output.contains("private keys:\n  east\n"), "{output}");
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// Opens an ADS stream to zone east. The stream stays open until the result is dropped.
-async fn open_ads_stream(site: &Playground, node: &str, token: &str) -> impl Sized + use<> {
-    let address = SocketAddr::from((site.layout().zone_address(0), 5678));
-    let channel = channel(address, &site.layout().zone_ca("east")).await;
+async fn open_ads_stream(playground: &Playground, node: &str, token: &str) -> impl Sized + use<> {
+    let address = SocketAddr::from((playground.layout().zone_address(0), 5678));
+    let channel = channel(address, &playground.layout().zone_ca("east")).await;
     let first = DeltaDiscoveryRequest {
         node: Some(Node {
             id: node.to_owned(),
@@ -169,24 +185,25 @@ async fn open_ads_stream(site: &Playground, node: &str, token: &str) -> impl Siz
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
-    let site = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
-    site.apply(mesh).await.unwrap();
+    playground.apply(mesh).await.unwrap();
     let (certificate, key) = ("vault.ca-builtin-cert-ca", "vault.ca-builtin-key-ca");
     for zone in ["east", "west"] {
-        wait_for_secret(&site, zone, "vault", certificate, true).await;
-        wait_for_secret(&site, zone, "vault", key, false).await;
+        wait_for_secret(&playground, zone, "vault", certificate, true).await;
+        wait_for_secret(&playground, zone, "vault", key, false).await;
     }
     // A zone cannot obtain a Secret by referencing it from one of its own resources.
-    let thief = "{type: MeshGateway, mesh: vault, name: thief, selectors: [{match: {kuma.io/service: x}}], conf: {listeners: [{port: \
+    let referencing_gateway = "{type: MeshGateway, mesh: vault, name: thief, selectors: [{match: {kuma.io/service: x}}], conf: {listeners: [{port: \
                  1, protocol: HTTPS, tls: {mode: TERMINATE, certificates: [{secret: vault.ca-builtin-key-ca}]}}]}}";
-    site.torii_in("west", &["apply", "-f", "-"], thief)
+    playground
+        .torii_in("west", &["apply", "-f", "-"], referencing_gateway)
         .await
         .unwrap();
     wait_until("status reports the Secret reference", DEADLINE, || async {
-        let status = site.torii(&["status"], "").await;
+        let status = playground.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         let is_reported = status.contains("which is not sent to zone west");
         is_reported.then_some(()).ok_or(status)
@@ -196,7 +213,8 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
 
     let proxy = "{type: Dataplane, mesh: vault, name: one, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: \
                  {kuma.io/service: one}}]}}";
-    site.torii_in("east", &["apply", "-f", "-"], proxy)
+    playground
+        .torii_in("east", &["apply", "-f", "-"], proxy)
         .await
         .unwrap();
     // An attacker with a stolen zone token could also create this Dataplane, so it does not unlock
@@ -205,7 +223,7 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         "status reports the unattested proxies",
         DEADLINE,
         || async {
-            let status = site.torii(&["status"], "").await;
+            let status = playground.torii(&["status"], "").await;
             let status = status.map_err(|error| error.to_string())?;
             let is_reported = status.contains("zone east reports proxies of this mesh");
             is_reported.then_some(()).ok_or(status)
@@ -213,7 +231,7 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
     )
     .await
     .unwrap();
-    wait_for_secret(&site, "east", "vault", key, false).await;
+    wait_for_secret(&playground, "east", "vault", key, false).await;
 
     let generate = [
         "generate",
@@ -223,29 +241,30 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         "--mesh",
         "vault",
     ];
-    let zone_issued = site.torii_in("east", &generate, "").await.unwrap();
-    let global_issued = site.torii(&generate, "").await.unwrap();
-    let _first = open_ads_stream(&site, "vault.one", &zone_issued).await;
-    wait_for_secret(&site, "east", "vault", key, false).await;
-    let second = open_ads_stream(&site, "vault.one", &global_issued).await;
+    let zone_issued = playground.torii_in("east", &generate, "").await.unwrap();
+    let global_issued = playground.torii(&generate, "").await.unwrap();
+    let _first = open_ads_stream(&playground, "vault.one", &zone_issued).await;
+    wait_for_secret(&playground, "east", "vault", key, false).await;
+    let second = open_ads_stream(&playground, "vault.one", &global_issued).await;
     wait_until("the zone receives the key", DEADLINE, || async {
         let get = ["get", "secrets", "--mesh", "vault"];
-        let secrets = site.torii_in("east", &get, "").await;
+        let secrets = playground.torii_in("east", &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         find_row(&secrets, key).map(|_| ()).ok_or(secrets)
     })
     .await
     .unwrap();
-    wait_for_secret(&site, "west", "vault", key, false).await;
+    wait_for_secret(&playground, "west", "vault", key, false).await;
     drop(second);
 
     // The zone keeps the key after the proxy is deleted, and across a restart while the global
     // control plane is down.
     let delete = ["delete", "dataplane", "one", "--mesh", "vault"];
-    site.torii_in("east", &delete, "").await.unwrap();
-    wait_for_secret(&site, "east", "vault", key, true).await;
-    site.global(0).unwrap().stop().await;
-    site.zone("east")
+    playground.torii_in("east", &delete, "").await.unwrap();
+    wait_for_secret(&playground, "east", "vault", key, true).await;
+    playground.global(0).unwrap().stop().await;
+    playground
+        .zone("east")
         .unwrap()
         .control_plane
         .restart()
@@ -253,11 +272,11 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         .unwrap();
     wait_until("the restarted zone still has the key", DEADLINE, || async {
         let get = ["get", "secrets", "--mesh", "vault"];
-        let secrets = site.torii_in("east", &get, "").await;
+        let secrets = playground.torii_in("east", &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         find_row(&secrets, key).map(|_| ()).ok_or(secrets)
     })
     .await
     .unwrap();
-    site.stop().await;
+    playground.stop().await;
 }

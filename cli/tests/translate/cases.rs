@@ -51,8 +51,8 @@ impl Case {
         self.arguments_with(&self.common_files())
     }
 
-    fn arguments_with(&self, with: &[&str]) -> Vec<String> {
-        let common = with
+    fn arguments_with(&self, common_files: &[&str]) -> Vec<String> {
+        let common = common_files
             .iter()
             .map(|file| format!("{CASES_DIR}/common/{file}.yaml"));
         let files = common.chain([format!("{CASES_DIR}/{}.yaml", self.name)]);
@@ -76,15 +76,15 @@ impl Case {
         let warnings = stderr(&output);
         assert_eq!(output.status.code(), Some(0), "{}: {warnings}", self.name);
         let config: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let shows = self.setting("shows").unwrap().split_whitespace();
-        let shown = shows.map(|section| match section {
+        let section_names = self.setting("shows").unwrap().split_whitespace();
+        let sections = section_names.map(|section| match section {
             "warnings" => (
                 section.to_owned(),
                 json!(warnings.lines().collect::<Vec<_>>()),
             ),
             section => (section.to_owned(), config[section].clone()),
         });
-        Value::Object(shown.collect::<Map<_, _>>())
+        Value::Object(sections.collect::<Map<_, _>>())
     }
 }
 
@@ -149,8 +149,8 @@ fn https_listener_has_same_routes_clusters_and_endpoints_as_http() {
         .into_iter()
         .filter(|case| case.common_files().contains(&"http"))
     {
-        let with = ["services", "https", "secrets"];
-        let https = json(&as_strs(&case.arguments_with(&with)), "");
+        let common_files = ["services", "https", "secrets"];
+        let https = json(&as_strs(&case.arguments_with(&common_files)), "");
         let http = case.output();
         let mut expected = hosts(&http);
         for host in expected.values_mut() {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use static_envoy::Static;
+use static_envoy::StaticResources;
 pub(crate) use torii_testing::envoy as found;
 
 /// Stands in for secrets that are not available offline, so that Envoy can load a certificate.
@@ -16,19 +16,19 @@ const KEY: &str = include_str!("../../../zone/render/tests/tls/rsa-2048.key");
 /// Returns Envoy's error message if it rejects the configuration or finds a deprecated field.
 pub(crate) fn validation_error(envoy: &Path, mut config: Value) -> Option<String> {
     fill_placeholders(&mut config);
-    let mut of_type = |name: &str| match config[name].take() {
+    let mut take_section = |name: &str| match config[name].take() {
         Value::Object(resources) => resources,
         _ => Map::new(),
     };
-    let all = Static {
-        listeners: of_type("listeners"),
-        routes: of_type("routes"),
-        clusters: of_type("clusters"),
-        endpoints: of_type("endpoints"),
-        secrets: of_type("secrets"),
-        runtimes: of_type("runtimes"),
+    let static_resources = StaticResources {
+        listeners: take_section("listeners"),
+        routes: take_section("routes"),
+        clusters: take_section("clusters"),
+        endpoints: take_section("endpoints"),
+        secrets: take_section("secrets"),
+        runtimes: take_section("runtimes"),
     };
-    static_envoy::refusal(envoy, all.bootstrap())
+    static_envoy::validation_error(envoy, static_resources.bootstrap())
 }
 
 /// Replaces placeholders such as `<certificate of the proxy>` with a valid certificate or key.

@@ -1,7 +1,7 @@
 //! Tests invalid input. The command must exit with code 1, print nothing on standard output, and
 //! print the reason on standard error.
 
-use crate::{PROXY, SITE, stderr, translate};
+use crate::{PROXY, RESOURCES, stderr, translate};
 
 fn assert_rejected(arguments: &[&str], input: &str, reason: &str) {
     let output = translate(arguments, input);
@@ -16,13 +16,13 @@ fn assert_rejected(arguments: &[&str], input: &str, reason: &str) {
 
 #[test]
 fn rejects_document_that_fails_validation() {
-    let documents = SITE.replace("protocol: HTTP\n", "protocol: UDP\n");
+    let documents = RESOURCES.replace("protocol: HTTP\n", "protocol: UDP\n");
     assert_rejected(
         &["-f", "-", "--proxy", PROXY],
         &documents,
         "MeshGateway default/edge",
     );
-    let documents = SITE.replace(
+    let documents = RESOURCES.replace(
         "port: 8080\n      protocol: HTTP",
         "port: 99999\n      protocol: HTTP",
     );
@@ -35,9 +35,9 @@ fn rejects_document_that_fails_validation() {
 
 #[test]
 fn rejects_unknown_kind_or_field() {
-    let documents = format!("{SITE}---\ntype: Nothing\nname: a\n");
+    let documents = format!("{RESOURCES}---\ntype: Nothing\nname: a\n");
     assert_rejected(&["-f", "-", "--proxy", PROXY], &documents, "Nothing");
-    let documents = SITE.replace("address: 10.0.0.2", "adress: 10.0.0.2");
+    let documents = RESOURCES.replace("address: 10.0.0.2", "adress: 10.0.0.2");
     assert_rejected(&["-f", "-", "--proxy", PROXY], &documents, "adress");
 }
 
@@ -56,14 +56,14 @@ fn rejects_invalid_yaml_missing_file_and_empty_input() {
 fn rejects_proxy_missing_from_documents() {
     assert_rejected(
         &["-f", "-", "--proxy", "default/missing"],
-        SITE,
+        RESOURCES,
         "Dataplane default/missing",
     );
 }
 
 #[test]
 fn rejects_dataplane_labeled_with_another_zone() {
-    let documents = SITE.replace(
+    let documents = RESOURCES.replace(
         "name: app-1\n",
         "name: app-1\nlabels: {kuma.io/zone: west}\n",
     );
@@ -76,7 +76,8 @@ fn rejects_dataplane_labeled_with_another_zone() {
 
 #[test]
 fn rejects_unsupported_kuma_traffic_policy() {
-    let documents = format!("{SITE}---\ntype: MeshTimeout\nmesh: default\nname: a\nspec: {{}}\n");
+    let documents =
+        format!("{RESOURCES}---\ntype: MeshTimeout\nmesh: default\nname: a\nspec: {{}}\n");
     assert_rejected(&["-f", "-", "--proxy", PROXY], &documents, "MeshTimeout");
 }
 
@@ -96,7 +97,7 @@ fn rejects_malicious_yaml() {
         "{}",
         "- a",
     ] {
-        let input = format!("{SITE}---\n{text}\n");
+        let input = format!("{RESOURCES}---\n{text}\n");
         assert_rejected(&["-f", "-", "--proxy", PROXY], &input, "standard input");
     }
 }

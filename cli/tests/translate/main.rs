@@ -15,7 +15,7 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 
 /// A gateway with its routes and backends. One backend has no endpoints.
-const SITE: &str = include_str!("site.yaml");
+const RESOURCES: &str = include_str!("resources.yaml");
 const PROXY: &str = "default/edge-1";
 
 /// Runs the command with `input` on standard input.

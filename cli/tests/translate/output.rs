@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cases::Case;
-use crate::{PROXY, SITE, json, stderr, stdout, translate, translate_ok};
+use crate::{PROXY, RESOURCES, json, stderr, stdout, translate, translate_ok};
 
 /// The top-level keys of the output, in order.
 const KEYS: [&str; 6] = [
@@ -17,7 +17,7 @@ const KEYS: [&str; 6] = [
 
 #[test]
 fn output_has_six_maps_keyed_by_resource_name() {
-    let document = json(&["-f", "-", "--proxy", PROXY], SITE);
+    let document = json(&["-f", "-", "--proxy", PROXY], RESOURCES);
     let maps = document.as_object().unwrap();
     assert_eq!(maps.len(), KEYS.len());
     for key in KEYS {
@@ -47,13 +47,13 @@ fn output_has_six_maps_keyed_by_resource_name() {
 #[test]
 fn default_yaml_output_is_equivalent_to_json() {
     let arguments = ["-f", "-", "--proxy", PROXY];
-    let text = translate_ok(&arguments, SITE);
+    let text = translate_ok(&arguments, RESOURCES);
     assert_eq!(
         text,
-        translate_ok(&[&arguments[..], &["-o", "yaml"]].concat(), SITE)
+        translate_ok(&[&arguments[..], &["-o", "yaml"]].concat(), RESOURCES)
     );
     let value: Value = serde_saphyr::from_str(&text).unwrap();
-    assert_eq!(value, json(&arguments, SITE));
+    assert_eq!(value, json(&arguments, RESOURCES));
     let order: Vec<&str> = text
         .lines()
         .filter(|line| !line.starts_with(' '))
@@ -65,7 +65,7 @@ fn default_yaml_output_is_equivalent_to_json() {
 
 #[test]
 fn ambiguous_strings_are_quoted_for_yaml_1_1_parsers() {
-    let text = translate_ok(&["-f", "-", "--proxy", PROXY], SITE);
+    let text = translate_ok(&["-f", "-", "--proxy", PROXY], RESOURCES);
     for unquoted in [": no\n", ": 1.0\n", ": 12:30:45\n", ": null\n"] {
         assert!(!text.contains(unquoted), "{unquoted}{text}");
     }
@@ -74,20 +74,20 @@ fn ambiguous_strings_are_quoted_for_yaml_1_1_parsers() {
 #[test]
 fn output_is_deterministic() {
     let arguments = ["-f", "-", "--proxy", PROXY, "--zone", "east"];
-    let first = translate_ok(&arguments, SITE);
+    let first = translate_ok(&arguments, RESOURCES);
     for _ in 0..3 {
-        assert_eq!(translate_ok(&arguments, SITE), first);
+        assert_eq!(translate_ok(&arguments, RESOURCES), first);
     }
 }
 
 #[test]
 fn files_dirs_and_stdin_produce_same_output() {
     let dir = tempfile::tempdir().unwrap();
-    let (gateway, rest) = SITE.split_once("---\n").unwrap();
+    let (gateway, rest) = RESOURCES.split_once("---\n").unwrap();
     let paths = ["1.yaml", "2.yaml"].map(|name| dir.path().join(name).display().to_string());
     std::fs::write(&paths[0], gateway).unwrap();
     std::fs::write(&paths[1], rest).unwrap();
-    let input = translate_ok(&["-f", "-", "--proxy", PROXY], SITE);
+    let input = translate_ok(&["-f", "-", "--proxy", PROXY], RESOURCES);
     let files = ["-f", &paths[0], "-f", &paths[1], "--proxy", PROXY];
     assert_eq!(translate_ok(&files, ""), input);
     let dir = dir.path().display().to_string();
@@ -96,7 +96,7 @@ fn files_dirs_and_stdin_produce_same_output() {
 
 #[test]
 fn warnings_go_to_stderr_with_resource_and_field() {
-    let output = translate(&["-f", "-", "--proxy", PROXY], SITE);
+    let output = translate(&["-f", "-", "--proxy", PROXY], RESOURCES);
     assert_eq!(output.status.code(), Some(0));
     let warnings = stderr(&output);
     let expected = "MeshGatewayRoute default/all: conf.http.rules[0].backends[1]";
@@ -110,9 +110,10 @@ fn warnings_go_to_stderr_with_resource_and_field() {
 #[test]
 fn zone_appears_in_tags_and_localities_only_when_set() {
     let arguments = ["-f", "-", "--proxy", PROXY];
-    let without = json(&arguments, SITE)["endpoints"].to_string();
+    let without = json(&arguments, RESOURCES)["endpoints"].to_string();
     assert!(!without.contains("zone"), "{without}");
-    let with = json(&[&arguments[..], &["--zone", "east"]].concat(), SITE)["endpoints"].to_string();
+    let with =
+        json(&[&arguments[..], &["--zone", "east"]].concat(), RESOURCES)["endpoints"].to_string();
     assert!(with.contains(r#""locality":{"zone":"east"}"#), "{with}");
 }
 
@@ -125,8 +126,8 @@ fn private_keys_are_masked_without_show_secrets() {
     assert!(masked.contains("BEGIN CERTIFICATE") && masked.contains("<masked>"));
     assert!(!masked.contains("PRIVATE KEY"), "{masked}");
     assert!(!stderr(&output).contains("PRIVATE KEY"));
-    let shown = translate_ok(&[&arguments[..], &["--show-secrets"]].concat(), "");
-    assert!(shown.contains("PRIVATE KEY") && !shown.contains("<masked>"));
+    let unmasked = translate_ok(&[&arguments[..], &["--show-secrets"]].concat(), "");
+    assert!(unmasked.contains("PRIVATE KEY") && !unmasked.contains("<masked>"));
 }
 
 #[test]
@@ -150,23 +151,27 @@ fn fields_are_lower_camel_case_and_never_empty() {
             value => assert_ne!(*value, Value::Null, "{path}"),
         }
     }
-    check("", &json(&["-f", "-", "--proxy", PROXY], SITE));
+    check("", &json(&["-f", "-", "--proxy", PROXY], RESOURCES));
 }
 
 #[test]
 fn kubernetes_and_universal_formats_produce_same_output() {
-    let objects = include_str!("site-kubernetes.yaml");
+    let objects = include_str!("resources-kubernetes.yaml");
     let proxy = ["-f", "-", "--proxy", PROXY];
-    assert_eq!(translate_ok(&proxy, objects), translate_ok(&proxy, SITE));
+    assert_eq!(
+        translate_ok(&proxy, objects),
+        translate_ok(&proxy, RESOURCES)
+    );
 }
 
 #[test]
 fn insight_resources_are_skipped_with_warning() {
     let arguments = ["-f", "-", "--proxy", PROXY];
-    let input = format!("{SITE}---\ntype: ServiceInsight\nname: all\nservices: {{app: {{}}}}\n");
+    let input =
+        format!("{RESOURCES}---\ntype: ServiceInsight\nname: all\nservices: {{app: {{}}}}\n");
     assert_eq!(
         translate_ok(&arguments, &input),
-        translate_ok(&arguments, SITE)
+        translate_ok(&arguments, RESOURCES)
     );
     let warnings = stderr(&translate(&arguments, &input));
     assert!(

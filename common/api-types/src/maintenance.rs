@@ -24,8 +24,8 @@ pub struct RestoreCommitRequest {
     pub revision: Revision,
     /// Epoch of the backup.
     pub epoch: u64,
-    /// Record of the token that the client issued for use after the restore ([`next_token`]), so
-    /// that it can also be revoked by user name.
+    /// Record of the admin token that the client issued itself for use after the restore. Storing
+    /// it allows that token to be revoked by user name, like any other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<TokenRecord>,
 }

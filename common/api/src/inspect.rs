@@ -66,32 +66,40 @@ impl fmt::Debug for InsightSource {
 pub fn routes() -> Routes {
     const READ: [(Method, Action); 1] = [(Method::GET, Action::ReadStatus)];
     Routes::new()
-        .route("/dataplanes/_overview", READ, get(dataplanes))
-        .route("/dataplanes+insights", READ, get(dataplanes))
-        .route("/meshes/{mesh}/dataplanes/_overview", READ, get(dataplanes))
-        .route("/meshes/{mesh}/dataplanes+insights", READ, get(dataplanes))
+        .route("/dataplanes/_overview", READ, get(list_dataplanes))
+        .route("/dataplanes+insights", READ, get(list_dataplanes))
+        .route(
+            "/meshes/{mesh}/dataplanes/_overview",
+            READ,
+            get(list_dataplanes),
+        )
+        .route(
+            "/meshes/{mesh}/dataplanes+insights",
+            READ,
+            get(list_dataplanes),
+        )
         .route(
             "/meshes/{mesh}/dataplanes/{name}/_overview",
             READ,
-            get(dataplane),
+            get(get_dataplane_overview),
         )
         .route(
             "/meshes/{mesh}/dataplanes+insights/{name}",
             READ,
-            get(dataplane),
+            get(get_dataplane_overview),
         )
-        .route("/zones/_overview", READ, get(zones))
-        .route("/zones+insights", READ, get(zones))
+        .route("/zones/_overview", READ, get(list_zones))
+        .route("/zones+insights", READ, get(list_zones))
         .route("/zones/{name}/_overview", READ, get(get_zone))
         .route("/zones+insights/{name}", READ, get(get_zone))
-        .route("/zoneingresses/_overview", READ, get(ingresses))
-        .route("/zoneingresses+insights", READ, get(ingresses))
-        .route("/zoneegresses/_overview", READ, get(egresses))
-        .route("/zoneegressoverviews", READ, get(egresses))
-        .route("/mesh-insights", READ, get(meshes))
+        .route("/zoneingresses/_overview", READ, get(list_ingresses))
+        .route("/zoneingresses+insights", READ, get(list_ingresses))
+        .route("/zoneegresses/_overview", READ, get(list_egresses))
+        .route("/zoneegressoverviews", READ, get(list_egresses))
+        .route("/mesh-insights", READ, get(list_meshes))
         .route("/mesh-insights/{name}", READ, get(get_mesh))
-        .route("/service-insights", READ, get(services))
-        .route("/meshes/{mesh}/service-insights", READ, get(services))
+        .route("/service-insights", READ, get(list_services))
+        .route("/meshes/{mesh}/service-insights", READ, get(list_services))
         .route(
             "/meshes/{mesh}/service-insights/{name}",
             READ,
@@ -112,7 +120,11 @@ pub fn routes() -> Routes {
             READ,
             get(dataplane_policies),
         )
-        .route("/meshes/{mesh}/dataplanes/{name}/rules", READ, get(rules))
+        .route(
+            "/meshes/{mesh}/dataplanes/{name}/rules",
+            READ,
+            get(dataplane_rules),
+        )
         .route(
             "/meshes/{mesh}/dataplanes/{name}/stats",
             READ_CONFIG,
@@ -208,7 +220,7 @@ struct OverviewList {
 }
 
 /// Builds the response for a list or one page of it.
-fn list(
+fn list_response(
     request: &AuthenticatedRequest,
     view: &View,
     total: usize,
@@ -220,8 +232,12 @@ fn list(
     with_revision(json::response(StatusCode::OK, &list), view.revision())
 }
 
-fn unpaged_list(request: &AuthenticatedRequest, view: &View, items: Vec<Value>) -> Response {
-    list(request, view, items.len(), items, None)
+fn unpaged_list_response(
+    request: &AuthenticatedRequest,
+    view: &View,
+    items: Vec<Value>,
+) -> Response {
+    list_response(request, view, items.len(), items, None)
 }
 
 type PathParams = Path<BTreeMap<String, String>>;
@@ -230,13 +246,13 @@ fn path_param<'a>(params: &'a PathParams, name: &str) -> &'a str {
     params.get(name).map_or("", String::as_str)
 }
 
-fn get_resource(context: &InspectContext, key: &ResourceKey) -> Result<Arc<Resource>, Problem> {
+fn find_resource(context: &InspectContext, key: &ResourceKey) -> Result<Arc<Resource>, Problem> {
     require_mesh(&context.view, &key.mesh)?;
     let resource = context.view.get(key).cloned();
     resource.ok_or_else(|| Problem::not_found(title::RETRIEVE))
 }
 
-async fn dataplanes(
+async fn list_dataplanes(
     Extension(source): Extension<InsightSource>,
     params: PathParams,
     request: AuthenticatedRequest,
@@ -254,7 +270,7 @@ async fn dataplanes(
     let proxies = proxy::Proxies::new(&context.zones);
     let items = page.items.into_iter();
     let items = items.map(|resource| proxies.overview(resource, &context.local_zone));
-    Ok(list(
+    Ok(list_response(
         &request,
         &context.view,
         page.total,
@@ -263,7 +279,7 @@ async fn dataplanes(
     ))
 }
 
-async fn dataplane(
+async fn get_dataplane_overview(
     Extension(source): Extension<InsightSource>,
     params: PathParams,
     request: AuthenticatedRequest,
@@ -271,20 +287,24 @@ async fn dataplane(
     let context = InspectContext::load(&request, &source).await?;
     let key =
         ResourceKey::of::<Dataplane>(path_param(&params, "mesh"), path_param(&params, "name"));
-    let resource = get_resource(&context, &key)?;
+    let resource = find_resource(&context, &key)?;
     let proxies = proxy::Proxies::new(&context.zones);
     let document = proxies.overview(&resource, &context.local_zone);
     Ok(json::response(StatusCode::OK, &document))
 }
 
-async fn zones(
+async fn list_zones(
     Extension(source): Extension<InsightSource>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let context = InspectContext::load(&request, &source).await?;
     let items = context.zones.iter();
     let items = items.map(|zone| zone::overview(&context.view, zone));
-    Ok(unpaged_list(&request, &context.view, items.collect()))
+    Ok(unpaged_list_response(
+        &request,
+        &context.view,
+        items.collect(),
+    ))
 }
 
 async fn get_zone(
@@ -299,22 +319,22 @@ async fn get_zone(
     Ok(json::response(StatusCode::OK, &document))
 }
 
-async fn ingresses(
+async fn list_ingresses(
     source: Extension<InsightSource>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    zone_proxies::<ZoneIngress>(&request, &source, "zoneIngress").await
+    list_zone_proxies::<ZoneIngress>(&request, &source, "zoneIngress").await
 }
 
-async fn egresses(
+async fn list_egresses(
     source: Extension<InsightSource>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    zone_proxies::<ZoneEgress>(&request, &source, "zoneEgress").await
+    list_zone_proxies::<ZoneEgress>(&request, &source, "zoneEgress").await
 }
 
 /// Lists zone ingresses or egresses. Kuma zones do not report the status of theirs.
-async fn zone_proxies<K: torii_resource::Kind>(
+async fn list_zone_proxies<K: torii_resource::Kind>(
     request: &AuthenticatedRequest,
     source: &InsightSource,
     field: &str,
@@ -323,10 +343,14 @@ async fn zone_proxies<K: torii_resource::Kind>(
     let proxies = proxy::Proxies::new(&context.zones);
     let resources = context.view.list(K::DESCRIPTOR.name);
     let items = resources.map(|resource| proxies.overview_as(field, resource, &context.local_zone));
-    Ok(unpaged_list(request, &context.view, items.collect()))
+    Ok(unpaged_list_response(
+        request,
+        &context.view,
+        items.collect(),
+    ))
 }
 
-async fn meshes(
+async fn list_meshes(
     Extension(source): Extension<InsightSource>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
@@ -334,7 +358,11 @@ async fn meshes(
     let proxies = proxy::Proxies::new(&context.zones);
     let meshes = context.view.list(Mesh::DESCRIPTOR.name);
     let items = meshes.map(|mesh| mesh::insight(&context, &proxies, mesh));
-    Ok(unpaged_list(&request, &context.view, items.collect()))
+    Ok(unpaged_list_response(
+        &request,
+        &context.view,
+        items.collect(),
+    ))
 }
 
 async fn get_mesh(
@@ -343,13 +371,13 @@ async fn get_mesh(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let context = InspectContext::load(&request, &source).await?;
-    let mesh = get_resource(&context, &ResourceKey::of::<Mesh>("", &name))?;
+    let mesh = find_resource(&context, &ResourceKey::of::<Mesh>("", &name))?;
     let proxies = proxy::Proxies::new(&context.zones);
     let document = mesh::insight(&context, &proxies, &mesh);
     Ok(json::response(StatusCode::OK, &document))
 }
 
-async fn services(
+async fn list_services(
     Extension(source): Extension<InsightSource>,
     params: PathParams,
     request: AuthenticatedRequest,
@@ -362,10 +390,10 @@ async fn services(
         let all = meshes.flat_map(|mesh| service::insights(&context, &proxies, mesh));
         all.collect()
     } else {
-        let mesh = get_resource(&context, &ResourceKey::of::<Mesh>("", mesh))?;
+        let mesh = find_resource(&context, &ResourceKey::of::<Mesh>("", mesh))?;
         service::insights(&context, &proxies, &mesh)
     };
-    Ok(unpaged_list(&request, &context.view, items))
+    Ok(unpaged_list_response(&request, &context.view, items))
 }
 
 async fn get_service(
@@ -374,7 +402,7 @@ async fn get_service(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let context = InspectContext::load(&request, &source).await?;
-    let mesh = get_resource(
+    let mesh = find_resource(
         &context,
         &ResourceKey::of::<Mesh>("", path_param(&params, "mesh")),
     )?;
@@ -420,7 +448,7 @@ async fn dataplane_policies(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let view = current_view(&request).await?;
-    let dataplane = get_dataplane(&view, &params)?;
+    let dataplane = find_dataplane(&view, &params)?;
     let scan = move || Policies::for_mesh(&view, &dataplane.key.mesh).for_proxy(&dataplane);
     Ok(json::response(
         StatusCode::OK,
@@ -430,14 +458,17 @@ async fn dataplane_policies(
 
 /// Returns an empty rule list, because Kuma's `targetRef` policies have no effect in Torii.
 /// `kumactl` 2.4 requests it together with the policies.
-async fn rules(params: PathParams, request: AuthenticatedRequest) -> Result<Response, Problem> {
-    get_dataplane(&current_view(&request).await?, &params)?;
-    let none: [Value; 0] = [];
-    let document = serde_json::json!({"total": 0, "items": none});
+async fn dataplane_rules(
+    params: PathParams,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    find_dataplane(&current_view(&request).await?, &params)?;
+    let items: [Value; 0] = [];
+    let document = serde_json::json!({"total": 0, "items": items});
     Ok(json::response(StatusCode::OK, &document))
 }
 
-fn get_dataplane(view: &View, params: &PathParams) -> Result<Arc<Resource>, Problem> {
+fn find_dataplane(view: &View, params: &PathParams) -> Result<Arc<Resource>, Problem> {
     let key = ResourceKey::of::<Dataplane>(path_param(params, "mesh"), path_param(params, "name"));
     require_mesh(view, &key.mesh)?;
     let dataplane = view.get(&key).cloned();
@@ -461,7 +492,7 @@ async fn gateway_dataplanes(
     if view.get(&key).is_none() {
         return Err(Problem::not_found("Could not find MeshGateway"));
     }
-    let items: Vec<Value> = proxy::using_gateway(&view, &key)
+    let items: Vec<Value> = proxy::dataplanes_using_gateway(&view, &key)
         .map(|proxy| serde_json::json!({"dataplane": {"mesh": proxy.mesh, "name": proxy.name}}))
         .collect();
     let document = serde_json::json!({"total": items.len(), "items": items});

@@ -23,8 +23,8 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Problem, title};
 
-const EMPTY: &str = "cannot be empty";
-const UNPRINTABLE: &str =
+const REASON_EMPTY: &str = "cannot be empty";
+const REASON_UNPRINTABLE: &str =
     "must contain only letters, digits, punctuation and spaces, and be at most 253 characters long";
 
 /// Body of `POST /tokens/dataplane`.
@@ -57,7 +57,7 @@ pub(crate) struct UserRequest {
     valid_for: String,
 }
 
-pub(crate) async fn dataplane(request: AuthenticatedRequest) -> Response {
+pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateDataplaneToken)?;
         let Some(body) = parse_body::<DataplaneRequest>(&request) else {
@@ -65,7 +65,7 @@ pub(crate) async fn dataplane(request: AuthenticatedRequest) -> Response {
         };
         let mut violations = Violations::new();
         if body.mesh.is_empty() {
-            violations.add("mesh", EMPTY);
+            violations.add("mesh", REASON_EMPTY);
         }
         if !matches!(
             body.r#type.as_str(),
@@ -82,12 +82,14 @@ pub(crate) async fn dataplane(request: AuthenticatedRequest) -> Response {
         check_printable("name", names.into_iter().chain(tags), &mut violations);
         let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
         reject_violations(violations)?;
-        sign::dataplane(&request, body, lifetime).await.map(Some)
+        sign::dataplane_token(&request, body, lifetime)
+            .await
+            .map(Some)
     })
     .await
 }
 
-pub(crate) async fn zone(request: AuthenticatedRequest) -> Response {
+pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateZoneToken)?;
         let Some(body) = parse_body::<ZoneRequest>(&request) else {
@@ -95,21 +97,21 @@ pub(crate) async fn zone(request: AuthenticatedRequest) -> Response {
         };
         let mut violations = Violations::new();
         if body.zone.is_empty() {
-            violations.add("zone", EMPTY);
+            violations.add("zone", REASON_EMPTY);
         }
         if body.scope.as_ref().is_none_or(Vec::is_empty) {
-            violations.add("scope", EMPTY);
+            violations.add("scope", REASON_EMPTY);
         }
         let scopes = body.scope.iter().flatten();
         check_printable("zone", scopes.chain([&body.zone]), &mut violations);
         let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
         reject_violations(violations)?;
-        sign::zone(&request, body, lifetime).await.map(Some)
+        sign::zone_token(&request, body, lifetime).await.map(Some)
     })
     .await
 }
 
-pub(crate) async fn user(request: AuthenticatedRequest) -> Response {
+pub(crate) async fn issue_user_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateUserToken)?;
         let Some(body) = parse_body::<UserRequest>(&request) else {
@@ -117,13 +119,13 @@ pub(crate) async fn user(request: AuthenticatedRequest) -> Response {
         };
         let mut violations = Violations::new();
         if body.name.is_empty() {
-            violations.add("name", EMPTY);
+            violations.add("name", REASON_EMPTY);
         }
         check_printable("name", [&body.name], &mut violations);
         check_printable("groups", body.groups.iter().flatten(), &mut violations);
         let lifetime = parse_lifetime(&body.valid_for, None, &mut violations);
         reject_violations(violations)?;
-        sign::user(&request, body, lifetime).await.map(Some)
+        sign::user_token(&request, body, lifetime).await.map(Some)
     })
     .await
 }
@@ -144,8 +146,10 @@ async fn respond(
     match issued {
         Ok(Some(token)) => {
             let mut response = token.into_response();
-            let text = HeaderValue::from_static("text/plain");
-            response.headers_mut().insert(header::CONTENT_TYPE, text);
+            let content_type = HeaderValue::from_static("text/plain");
+            response
+                .headers_mut()
+                .insert(header::CONTENT_TYPE, content_type);
             response
         }
         Ok(None) => StatusCode::BAD_REQUEST.into_response(),
@@ -165,8 +169,8 @@ fn reject_violations(violations: Violations) -> Result<(), Problem> {
     }
 }
 
-/// Names appear in terminals and in the audit log, where control characters could hide adjacent
-/// text.
+/// Adds a violation if any text is too long or not printable. Names appear in terminals and in the
+/// audit log, where control characters could hide adjacent text.
 fn check_printable<'a>(
     field: &str,
     texts: impl IntoIterator<Item = &'a String>,
@@ -174,7 +178,7 @@ fn check_printable<'a>(
 ) {
     let is_valid = |text: &String| text.chars().count() <= 253 && text.chars().all(is_printable);
     if !texts.into_iter().all(is_valid) {
-        violations.add(field, UNPRINTABLE);
+        violations.add(field, REASON_UNPRINTABLE);
     }
 }
 
@@ -187,13 +191,13 @@ fn is_printable(c: char) -> bool {
 fn parse_lifetime(text: &str, default: Option<Duration>, violations: &mut Violations) -> Duration {
     match (text, default) {
         ("", Some(default)) => return default,
-        ("", None) => violations.add("validFor", EMPTY),
+        ("", None) => violations.add("validFor", REASON_EMPTY),
         _ => match duration::parse(text) {
             Ok(duration) if duration > TEN_YEARS => {
                 violations.add("validFor", "must be at most 87600h (10 years)");
             }
             Ok(duration) if !duration.is_zero() => return duration,
-            Ok(_) => violations.add("validFor", EMPTY),
+            Ok(_) => violations.add("validFor", REASON_EMPTY),
             Err(error) => violations.add("validFor", error.to_string()),
         },
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use torii_resource::duration::nanoseconds;
+use torii_resource::duration::parse_nanos;
 
 /// An error parsing a duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -20,7 +20,7 @@ pub struct DurationError {
 /// # Errors
 /// Fails if `text` is not a Go duration, is negative, or exceeds about 292 years.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
-    let nanos = nanoseconds(text)
+    let nanos = parse_nanos(text)
         .and_then(|nanos| u64::try_from(nanos).map_err(|_| "must not be negative"));
     nanos
         .map(Duration::from_nanos)

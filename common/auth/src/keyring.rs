@@ -39,7 +39,7 @@ impl NoSigningKey {
 #[error(
     "{resource}: {reason}; replace it with the output of `torii generate signing-key`, or delete it"
 )]
-pub struct BadKey {
+pub struct InvalidKeySecret {
     /// The invalid secret.
     pub resource: ResourceKey,
     /// Why its data is invalid.
@@ -49,10 +49,10 @@ pub struct BadKey {
 #[derive(Debug, Default)]
 struct FamilyKeys {
     /// Keyed by serial. The flag is true if the secret has the canonical name for that serial.
-    verify: BTreeMap<u64, (PublicKey, bool)>,
-    sign: BTreeMap<u64, (Arc<SigningKey>, bool)>,
-    revoked: BTreeSet<String>,
-    problems: Vec<BadKey>,
+    public_keys: BTreeMap<u64, (PublicKey, bool)>,
+    signing_keys: BTreeMap<u64, (Arc<SigningKey>, bool)>,
+    revoked_ids: BTreeSet<String>,
+    problems: Vec<InvalidKeySecret>,
 }
 
 /// All keys and revocation lists, grouped by token family. Clones share the keys.
@@ -72,7 +72,7 @@ impl KeyRing {
             };
             let keys = families.entry(family.clone()).or_default();
             if let Err(reason) = keys.load(&family, &role, resource) {
-                keys.problems.push(BadKey {
+                keys.problems.push(InvalidKeySecret {
                     resource: resource.key.clone(),
                     reason,
                 });
@@ -101,7 +101,7 @@ impl KeyRing {
     }
 
     /// Returns the secrets that could not be parsed as keys.
-    pub fn problems(&self) -> impl Iterator<Item = &BadKey> {
+    pub fn problems(&self) -> impl Iterator<Item = &InvalidKeySecret> {
         self.families.values().flat_map(|keys| &keys.problems)
     }
 
@@ -116,14 +116,14 @@ impl KeyRing {
     ) -> Result<(u64, Arc<SigningKey>), NoSigningKey> {
         self.families
             .get(family)
-            .and_then(|keys| keys.sign.last_key_value())
+            .and_then(|keys| keys.signing_keys.last_key_value())
             .map(|(serial, (key, _))| (*serial, Arc::clone(key)))
             .ok_or_else(|| NoSigningKey::new(family, 1))
     }
 
     /// Returns the public key with the given serial.
     pub fn public_key(&self, family: &TokenFamily, serial: u64) -> Option<&PublicKey> {
-        let (key, _) = self.families.get(family)?.verify.get(&serial)?;
+        let (key, _) = self.families.get(family)?.public_keys.get(&serial)?;
         Some(key)
     }
 
@@ -132,7 +132,7 @@ impl KeyRing {
         self.families
             .iter()
             .filter_map(move |(family, keys)| match family {
-                TokenFamily::Dataplane { mesh } if keys.verify.contains_key(&serial) => {
+                TokenFamily::Dataplane { mesh } if keys.public_keys.contains_key(&serial) => {
                     Some(mesh.as_str())
                 }
                 _ => None,
@@ -143,7 +143,7 @@ impl KeyRing {
     pub fn is_revoked(&self, family: &TokenFamily, token_id: &str) -> bool {
         self.families
             .get(family)
-            .is_some_and(|keys| keys.revoked.contains(token_id))
+            .is_some_and(|keys| keys.revoked_ids.contains(token_id))
     }
 }
 
@@ -163,7 +163,7 @@ impl FamilyKeys {
             KeySecretRole::Revocations => {
                 let list =
                     std::str::from_utf8(&data).map_err(|_| "data is not valid UTF-8".to_owned())?;
-                self.revoked.extend(
+                self.revoked_ids.extend(
                     list.split(',')
                         .map(str::trim)
                         .filter(|id| !id.is_empty())
@@ -175,14 +175,19 @@ impl FamilyKeys {
                     .public_key(*serial)
                     .is_some_and(|key| key == resource.key);
                 let key = PublicKey::from_bytes(&data).map_err(to_message)?;
-                insert(&mut self.verify, *serial, key, canonical);
+                insert_preferring_canonical(&mut self.public_keys, *serial, key, canonical);
             }
             KeySecretRole::Signing(serial) => {
                 let canonical = family.signing_key(*serial) == resource.key;
                 let key = SigningKey::from_bytes(&data).map_err(to_message)?;
                 let public = key.public().map_err(to_message)?;
-                insert(&mut self.verify, *serial, public, canonical);
-                insert(&mut self.sign, *serial, Arc::new(key), canonical);
+                insert_preferring_canonical(&mut self.public_keys, *serial, public, canonical);
+                insert_preferring_canonical(
+                    &mut self.signing_keys,
+                    *serial,
+                    Arc::new(key),
+                    canonical,
+                );
             }
         }
         Ok(())
@@ -191,7 +196,12 @@ impl FamilyKeys {
 
 /// Inserts a key. If two names map to the same serial (`…-2` and `…-0002`), the canonical name wins
 /// regardless of order.
-fn insert<K>(keys: &mut BTreeMap<u64, (K, bool)>, serial: u64, key: K, canonical: bool) {
+fn insert_preferring_canonical<K>(
+    keys: &mut BTreeMap<u64, (K, bool)>,
+    serial: u64,
+    key: K,
+    canonical: bool,
+) {
     if canonical || !keys.contains_key(&serial) {
         keys.insert(serial, (key, canonical));
     }

@@ -88,7 +88,7 @@ impl TokenFamily {
         (*self != Self::User).then(|| format!("zones-{}", self.revocations_name()))
     }
 
-    fn key(&self, name: &str) -> ResourceKey {
+    fn secret_key(&self, name: &str) -> ResourceKey {
         match self {
             Self::User | Self::Zone => ResourceKey::of::<GlobalSecret>("", name),
             Self::Dataplane { mesh } => ResourceKey::of::<Secret>(mesh, name),
@@ -97,7 +97,7 @@ impl TokenFamily {
 
     /// Returns the resource key of the secret that stores the private key with this serial.
     pub fn signing_key(&self, serial: u64) -> ResourceKey {
-        self.key(&format!("{}-{serial}", self.signing_prefix()))
+        self.secret_key(&format!("{}-{serial}", self.signing_prefix()))
     }
 
     /// Returns the resource key of the secret that stores the public key with this serial, or
@@ -105,7 +105,7 @@ impl TokenFamily {
     /// private key.
     pub fn public_key(&self, serial: u64) -> Option<ResourceKey> {
         let prefix = self.public_prefix()?;
-        Some(self.key(&format!("{prefix}-{serial}")))
+        Some(self.secret_key(&format!("{prefix}-{serial}")))
     }
 
     fn public_prefix(&self) -> Option<String> {
@@ -118,16 +118,16 @@ impl TokenFamily {
 
     /// Returns the resource key of the revocation list.
     pub fn revocations(&self) -> ResourceKey {
-        self.key(&self.revocations_name())
+        self.secret_key(&self.revocations_name())
     }
 
     /// Returns the resource key of the revocation list that a control plane in `mode` writes to.
     ///
     /// Zones use a separate name. A zone resource with the global list's name would block that list
     /// from syncing, so globally revoked tokens would stay valid in the zone.
-    pub fn revocations_in(&self, mode: &Mode) -> ResourceKey {
+    pub fn revocations_for_mode(&self, mode: &Mode) -> ResourceKey {
         match (mode, self.zone_revocations_name()) {
-            (Mode::Zone(_), Some(name)) => self.key(&name),
+            (Mode::Zone(_), Some(name)) => self.secret_key(&name),
             _ => self.revocations(),
         }
     }
@@ -143,12 +143,12 @@ impl TokenFamily {
             _ => return None,
         };
         candidates.into_iter().find_map(|family| {
-            let role = family.role_of(&key.name)?;
+            let role = family.role_for_name(&key.name)?;
             Some((family, role))
         })
     }
 
-    fn role_of(&self, name: &str) -> Option<KeySecretRole> {
+    fn role_for_name(&self, name: &str) -> Option<KeySecretRole> {
         if name == self.revocations_name() || self.zone_revocations_name().as_deref() == Some(name)
         {
             return Some(KeySecretRole::Revocations);
@@ -174,7 +174,7 @@ fn parse_serial(name: &str, prefix: &str) -> Option<u64> {
 #[derive(Clone)]
 pub struct SigningKey {
     private: rsa::PrivateKey,
-    encoding: EncodingKey,
+    encoding_key: EncodingKey,
 }
 
 impl SigningKey {
@@ -215,8 +215,11 @@ impl SigningKey {
         let der = private
             .to_pkcs1_der()
             .map_err(|error| KeyError::Generate(error.to_string()))?;
-        let encoding = EncodingKey::from_rsa_der(der.as_bytes());
-        Ok(Self { private, encoding })
+        let encoding_key = EncodingKey::from_rsa_der(der.as_bytes());
+        Ok(Self {
+            private,
+            encoding_key,
+        })
     }
 
     /// Encodes the key as PEM `RSA PRIVATE KEY`, the format stored in secrets.
@@ -245,8 +248,8 @@ impl SigningKey {
         self.public()?.to_pem()
     }
 
-    pub(crate) fn encoding(&self) -> &EncodingKey {
-        &self.encoding
+    pub(crate) fn encoding_key(&self) -> &EncodingKey {
+        &self.encoding_key
     }
 }
 

@@ -68,7 +68,7 @@ impl MeshCa {
             return Err(problem);
         }
         let signing = chain.first().ok_or(MeshCaError::NoCertificate)?;
-        let signing = parse(0, signing)?;
+        let signing = parse_certificate(0, signing)?;
         let key_id =
             signing
                 .iter_extensions()
@@ -118,7 +118,7 @@ fn parse_pem(
 fn validate_chain(chain: &[CertificateDer<'_>], key: &CaKey) -> Vec<MeshCaError> {
     let mut problems = Vec::new();
     for (index, certificate) in chain.iter().enumerate() {
-        match parse(index, certificate) {
+        match parse_certificate(index, certificate) {
             Ok(certificate) => problems.extend(validate_usages(index, &certificate)),
             Err(error) => {
                 problems.push(error);
@@ -132,7 +132,7 @@ fn validate_chain(chain: &[CertificateDer<'_>], key: &CaKey) -> Vec<MeshCaError>
     problems
 }
 
-fn parse<'a>(
+fn parse_certificate<'a>(
     index: usize,
     certificate: &'a CertificateDer<'_>,
 ) -> Result<X509Certificate<'a>, MeshCaError> {

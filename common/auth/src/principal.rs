@@ -44,8 +44,8 @@ pub(crate) struct Credential {
     pub(crate) serial: u64,
     pub(crate) key: PublicKey,
     pub(crate) id: String,
-    pub(crate) issued: Timestamp,
-    pub(crate) expires: Timestamp,
+    pub(crate) issued_at: Timestamp,
+    pub(crate) expires_at: Timestamp,
 }
 
 impl fmt::Debug for Credential {
@@ -53,7 +53,7 @@ impl fmt::Debug for Credential {
         write!(
             f,
             "{} token {}, expires {}",
-            self.kind, self.id, self.expires
+            self.kind, self.id, self.expires_at
         )
     }
 }
@@ -61,8 +61,8 @@ impl fmt::Debug for Credential {
 impl Credential {
     fn revalidate(&self, ring: &KeyRing, now: Timestamp) -> Result<(), TokenError> {
         let kind = self.kind;
-        if now >= self.expires {
-            let at = self.expires;
+        if now >= self.expires_at {
+            let at = self.expires_at;
             return Err(TokenError::Expired { kind, at });
         }
         let key = ring.public_key(&self.family, self.serial);
@@ -128,10 +128,10 @@ impl Principal {
         Ok(Self::with_credential(identity, credential))
     }
 
-    /// Admits a zone control plane without a token. Returns `None` unless `admitted` reports that
+    /// Admits a zone control plane without a token. Returns `None` unless `is_allowed` reports that
     /// an operator allowed this zone.
-    pub fn tokenless_zone(zone: &str, admitted: impl FnOnce(&str) -> bool) -> Option<Self> {
-        admitted(zone).then(|| Self {
+    pub fn tokenless_zone(zone: &str, is_allowed: impl FnOnce(&str) -> bool) -> Option<Self> {
+        is_allowed(zone).then(|| Self {
             identity: Identity::Zone {
                 name: zone.to_owned(),
             },
@@ -164,8 +164,8 @@ impl Principal {
     /// Returns the token's validity period, or `None` if the caller has no token.
     pub fn validity(&self) -> Option<Validity> {
         self.credential.as_ref().map(|credential| Validity {
-            from: credential.issued,
-            until: credential.expires,
+            from: credential.issued_at,
+            until: credential.expires_at,
         })
     }
 
@@ -173,7 +173,7 @@ impl Principal {
     pub fn expires(&self) -> Option<Timestamp> {
         self.credential
             .as_ref()
-            .map(|credential| credential.expires)
+            .map(|credential| credential.expires_at)
     }
 
     /// Checks that the caller's token is still valid with the current keys and revocation lists.
@@ -286,13 +286,13 @@ impl DataplaneToken {
     pub fn check_proxy(&self, mesh: &str, name: &str) -> Result<(), TokenError> {
         if self.mesh != mesh {
             return Err(TokenError::WrongMesh {
-                token: self.mesh.clone(),
+                claimed: self.mesh.clone(),
                 mesh: mesh.to_owned(),
             });
         }
         if !self.claims.name.is_empty() && self.claims.name != name {
             return Err(TokenError::WrongName {
-                token: self.claims.name.clone(),
+                claimed: self.claims.name.clone(),
                 name: name.to_owned(),
             });
         }

@@ -81,7 +81,8 @@ pub fn issue<C: Claims>(
         iat: start.as_second(),
         jti: uuid::Uuid::new_v4().to_string(),
     };
-    jsonwebtoken::encode(&header, &envelope, key.encoding()).map_err(|_| IssueError::Key(C::KIND))
+    jsonwebtoken::encode(&header, &envelope, key.encoding_key())
+        .map_err(|_| IssueError::Key(C::KIND))
 }
 
 impl KeyRing {
@@ -255,7 +256,7 @@ pub(crate) fn verify_with_credential<C: Claims>(
         return Err(or_wrong_kind(TokenError::BadSignature { kind }));
     }
     let claims = decode_claims(token).ok_or_else(|| malformed("claims are not a JSON object"))?;
-    let expires = check_time(kind, &claims, now)?;
+    let expires_at = check_validity_period(kind, &claims, now)?;
     let id = claims
         .get("jti")
         .and_then(Value::as_str)
@@ -273,11 +274,11 @@ pub(crate) fn verify_with_credential<C: Claims>(
         serial,
         key: key.clone(),
         id: id.to_owned(),
-        issued: claims
+        issued_at: claims
             .get("iat")
             .and_then(Value::as_f64)
-            .map_or(expires, to_timestamp),
-        expires,
+            .map_or(expires_at, to_timestamp),
+        expires_at,
     };
     let claims = C::from_claims(Value::Object(claims))
         .map_err(|_| malformed("claims do not match this kind of token"))?;
@@ -301,7 +302,7 @@ fn lowercase_names(claims: Map<String, Value>) -> Map<String, Value> {
 }
 
 /// Checks that a token is valid at `now` and returns its expiry.
-fn check_time(
+fn check_validity_period(
     kind: TokenKind,
     claims: &Map<String, Value>,
     now: Timestamp,

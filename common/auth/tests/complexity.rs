@@ -114,10 +114,10 @@ fn token_verification_cost_is_linear() {
     let bounds = Bounds {
         // Four times this length is still within the maximum token size.
         length: 3800,
-        peak: 256,
-        allocated: 512,
-        error_bytes: 1024,
-        time: true,
+        peak_per_byte: 256,
+        allocated_per_byte: 512,
+        max_error_bytes: 1024,
+        measure_time: true,
     };
     bounds.assert_linear("tokens", TOKENS, |text| {
         let (token, now) = (bearer_or_raw(text), Timestamp::UNIX_EPOCH);
@@ -231,10 +231,10 @@ const CERTIFICATES: &[Shape<String>] = &[
 fn certificate_parsing_cost_is_linear() {
     let bounds = Bounds {
         length: 16 * 1024,
-        peak: 64,
-        allocated: 256,
-        error_bytes: 1024,
-        time: true,
+        peak_per_byte: 64,
+        allocated_per_byte: 256,
+        max_error_bytes: 1024,
+        measure_time: true,
     };
     bounds.assert_linear("certificates", CERTIFICATES, |text| {
         let parsed = certificates_from_pem(text.as_bytes());

@@ -83,7 +83,7 @@ impl RestClient {
         text: String,
         locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        self.put("/torii/resources", text, locate).await
+        self.put_batch("/torii/resources", text, locate).await
     }
 
     /// Returns what [`apply`](Self::apply) would do, including each resource before and after,
@@ -96,10 +96,11 @@ impl RestClient {
         text: String,
         locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        self.put("/torii/resources?dryRun=true", text, locate).await
+        self.put_batch("/torii/resources?dryRun=true", text, locate)
+            .await
     }
 
-    async fn put(
+    async fn put_batch(
         &self,
         path: &str,
         text: String,
@@ -110,7 +111,7 @@ impl RestClient {
             content_type: "application/yaml",
             ..HttpRequest::new(Method::PUT, path)
         };
-        decode_batch(&self.call_with(&request, locate).await?)
+        decode_batch(&self.request_with_locations(&request, locate).await?)
     }
 
     /// Returns the changes in `revisions`, with each resource before and after. `revisions` is a
@@ -173,11 +174,14 @@ impl RestClient {
         let response = self
             .request(&HttpRequest::new(Method::GET, self.with_read_options(path)))
             .await?;
-        let tag = response.headers.get(ETAG).and_then(|tag| tag.to_str().ok());
-        Ok((decode(&response)?, tag.map(str::to_owned)))
+        let etag = response
+            .headers
+            .get(ETAG)
+            .and_then(|etag| etag.to_str().ok());
+        Ok((decode(&response)?, etag.map(str::to_owned)))
     }
 
-    /// Replaces a resource if its `ETag` still matches `tag`.
+    /// Replaces a resource if its `ETag` still matches `etag`.
     ///
     /// # Errors
     /// Fails if the resource has changed (412) or the new version is rejected.
@@ -187,7 +191,7 @@ impl RestClient {
         mesh: &str,
         name: &str,
         resource: &Value,
-        tag: Option<String>,
+        etag: Option<String>,
     ) -> Result<(), ClientError> {
         let path = format!(
             "{}/{}",
@@ -196,7 +200,7 @@ impl RestClient {
         );
         let request = HttpRequest {
             body: Bytes::from(resource.to_string()),
-            if_match: tag,
+            if_match: etag,
             ..HttpRequest::new(Method::PUT, path)
         };
         self.request(&request).await.map(drop)

@@ -1,6 +1,8 @@
-//! REST API client: node selection, retries, failover and response decoding.
+//! Client for the REST API of the global and zone control planes.
 //!
-//! A non-idempotent request is never resent if it may already have been applied.
+//! [`RestClient`] handles node selection, retries, failover and response decoding. It never resends
+//! a non-idempotent request that may already have been applied. The [`context`] module reads the
+//! context file, which holds the addresses and credentials of each control plane.
 
 mod api;
 pub mod context;

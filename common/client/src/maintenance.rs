@@ -37,7 +37,7 @@ impl RestClient {
             Method::GET,
             self.with_read_options("/torii/snapshot".to_owned()),
         );
-        let (address, response) = self.open(&request).await?;
+        let (address, response) = self.open_stream(&request).await?;
         let invalid_response = |reason: String| ClientError::InvalidResponse {
             address: address.clone(),
             reason,
@@ -60,14 +60,17 @@ impl RestClient {
     /// Fails if the request is rejected.
     pub async fn upload_backup_part(
         &self,
-        restore: u64,
+        restore_id: u64,
         number: u32,
         part: Vec<u8>,
     ) -> Result<(), ClientError> {
         let request = HttpRequest {
             body: Bytes::from(part),
             content_type: "application/octet-stream",
-            ..HttpRequest::new(Method::PUT, format!("/torii/snapshot/{restore}/{number}"))
+            ..HttpRequest::new(
+                Method::PUT,
+                format!("/torii/snapshot/{restore_id}/{number}"),
+            )
         };
         self.request(&request).await.map(drop)
     }
@@ -78,12 +81,12 @@ impl RestClient {
     /// Fails if the request is rejected or its outcome is unknown.
     pub async fn commit_restore(
         &self,
-        restore: u64,
-        backup: &RestoreCommitRequest,
+        restore_id: u64,
+        commit: &RestoreCommitRequest,
     ) -> Result<RestoreResponse, ClientError> {
         let request = HttpRequest {
-            body: json(backup)?,
-            ..HttpRequest::new(Method::POST, format!("/torii/snapshot/{restore}"))
+            body: encode_json(commit)?,
+            ..HttpRequest::new(Method::POST, format!("/torii/snapshot/{restore_id}"))
         };
         decode(&self.request(&request).await?)
     }
@@ -114,7 +117,7 @@ impl RestClient {
     }
 }
 
-fn json(value: &impl Serialize) -> Result<Bytes, ClientError> {
+fn encode_json(value: &impl Serialize) -> Result<Bytes, ClientError> {
     let text = serde_json::to_vec(value).map_err(|error| ClientError::InvalidResponse {
         address: String::new(),
         reason: error.to_string(),

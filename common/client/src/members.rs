@@ -34,7 +34,11 @@ impl RestClient {
         &self,
         request: &JoinTokenRequest,
     ) -> Result<JoinTokenResponse, ClientError> {
-        decode(&self.request(&post("/torii/members", request)?).await?)
+        decode(
+            &self
+                .request(&idempotent_post("/torii/members", request)?)
+                .await?,
+        )
     }
 
     /// Redeems a join token and returns the contents of the new member's directory.
@@ -42,7 +46,11 @@ impl RestClient {
     /// # Errors
     /// Fails if the token is invalid or no node is reachable.
     pub async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, ClientError> {
-        decode(&self.request(&post("/torii/members/join", request)?).await?)
+        decode(
+            &self
+                .request(&idempotent_post("/torii/members/join", request)?)
+                .await?,
+        )
     }
 
     /// Removes a member from the cluster. The response may contain warnings.
@@ -54,7 +62,7 @@ impl RestClient {
         let response = self
             .request(&HttpRequest::new(Method::DELETE, path))
             .await?;
-        // A retried deletion may get a 404 response; see `call_with`.
+        // A retried deletion may get a 404 response; see `RestClient::request_with_locations`.
         Ok(decode(&response).unwrap_or_default())
     }
 
@@ -64,7 +72,7 @@ impl RestClient {
     /// Fails if the member does not exist or cannot become leader now.
     pub async fn transfer_leadership(&self, name: &str) -> Result<(), ClientError> {
         let path = format!("/torii/members/{}/transfer-leader", encode_segment(name));
-        self.request(&post(&path, &())?).await.map(drop)
+        self.request(&idempotent_post(&path, &())?).await.map(drop)
     }
 
     /// Allows a Kuma zone to take over the name of a former Torii zone.
@@ -73,13 +81,16 @@ impl RestClient {
     /// Fails if the zone does not exist.
     pub async fn accept_kuma_zone(&self, zone: &str) -> Result<(), ClientError> {
         let path = format!("/torii/zones/{}/kuma", encode_segment(zone));
-        self.request(&post(&path, &())?).await.map(drop)
+        self.request(&idempotent_post(&path, &())?).await.map(drop)
     }
 }
 
 /// Builds an idempotent JSON POST request. Use it only where repeating the request has no further
 /// effect.
-pub(super) fn post(path: &str, body: &impl Serialize) -> Result<HttpRequest, ClientError> {
+pub(super) fn idempotent_post(
+    path: &str,
+    body: &impl Serialize,
+) -> Result<HttpRequest, ClientError> {
     let body = serde_json::to_vec(body).map_err(|error| ClientError::Request(error.to_string()))?;
     Ok(HttpRequest {
         body: Bytes::from(body),

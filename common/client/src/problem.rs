@@ -170,8 +170,8 @@ fn adapt_message(message: String) -> String {
     advice.to_owned()
 }
 
-/// Rewrites the server's hint about a missing token, which names a header, to name the CLI `flag`
-/// instead.
+/// Rewrites the server's hint about a missing token, which names a header, to name the command-line
+/// `flag` instead.
 pub fn with_token_flag_hint(message: &str, flag: &str) -> String {
     message.replace(
         "send it as `authorization`",

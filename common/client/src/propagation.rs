@@ -41,7 +41,7 @@ impl RestClient {
                 Method::GET,
                 format!("/torii/propagation/{revision}?timeout={milliseconds}ms"),
             );
-            let (address, response) = match self.open(&request).await {
+            let (address, response) = match self.open_stream(&request).await {
                 Err(ClientError::Unreachable(_)) => {
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;

@@ -97,7 +97,7 @@ impl RestClient {
     }
 
     /// Returns the token that this client authenticates with.
-    pub fn credential(&self) -> Option<&RedactedString> {
+    pub fn token(&self) -> Option<&RedactedString> {
         self.token.as_ref()
     }
 
@@ -128,7 +128,7 @@ impl RestClient {
 
     /// Sends a request and reads the whole response, converting error statuses to errors. `locate`
     /// maps a field of a document in the body to its source location.
-    pub(super) async fn call_with(
+    pub(super) async fn request_with_locations(
         &self,
         request: &HttpRequest,
         locate: impl Fn(usize, &str) -> String,
@@ -172,13 +172,14 @@ impl RestClient {
         })
     }
 
-    /// Like [`call_with`](Self::call_with), without source locations.
+    /// Like [`request_with_locations`](Self::request_with_locations), without source locations.
     pub(super) async fn request(&self, request: &HttpRequest) -> Result<RestResponse, ClientError> {
-        self.call_with(request, |_, _| String::new()).await
+        self.request_with_locations(request, |_, _| String::new())
+            .await
     }
 
     /// Sends a request and returns the node's address and the streaming response.
-    pub(super) async fn open(
+    pub(super) async fn open_stream(
         &self,
         request: &HttpRequest,
     ) -> Result<(String, Response<Incoming>), ClientError> {
@@ -214,7 +215,7 @@ impl RestClient {
         }
         let reason = lock(&last_failure).take();
         let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
-        let nodes: Vec<String> = self.addresses.iter().map(display).collect();
+        let nodes: Vec<String> = self.addresses.iter().map(format_address).collect();
         let notice = format!("waiting for {}{reason} …", nodes.join(", "));
         let _ = writeln!(std::io::stderr().lock(), "{}", sanitize::lines(&notice));
         response.await
@@ -234,7 +235,7 @@ impl RestClient {
             let mut retry = false;
             let mut last_response = None;
             for base in &self.addresses {
-                let address = display(base);
+                let address = format_address(base);
                 let outcome = self
                     .transport
                     .send(base, request, self.token.as_ref())
@@ -244,7 +245,7 @@ impl RestClient {
                     Err(error) => Attempt::from_error(error),
                 };
                 if !attempt.can_retry(request.idempotent) {
-                    return finish(address, outcome, may_have_applied);
+                    return into_final_response(address, outcome, may_have_applied);
                 }
                 may_have_applied |= attempt.may_have_applied();
                 retry |= attempt.is_transient();
@@ -275,7 +276,7 @@ impl RestClient {
     }
 }
 
-fn finish(
+fn into_final_response(
     address: String,
     outcome: Result<Response<Incoming>, TransportError>,
     may_have_applied: bool,
@@ -297,6 +298,6 @@ fn lock(last_failure: &Mutex<Option<String>>) -> MutexGuard<'_, Option<String>> 
     last_failure.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn display(base: &Uri) -> String {
+fn format_address(base: &Uri) -> String {
     base.to_string().trim_end_matches('/').to_owned()
 }

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-/// Color sequences that the CLI itself emits (`TextStyle` and the table library).
+/// Color sequences that the `torii` command line emits itself, for styled text and tables.
 const ALLOWED_SEQUENCES: [&str; 10] = [
     "\u{1b}[0m",
     "\u{1b}[2m",
@@ -20,16 +20,16 @@ const ALLOWED_SEQUENCES: [&str; 10] = [
 /// Escapes control characters other than tab and newline as `\u001b`, as in JSON. The CLI's own
 /// color sequences are kept.
 pub fn lines(text: &str) -> Cow<'_, str> {
-    escaped(text, |ch| matches!(ch, '\n' | '\t'))
+    escape(text, |ch| matches!(ch, '\n' | '\t'))
 }
 
 /// Like [`lines`], but also escapes tabs and newlines. Use it for single-line text such as table
 /// cells.
 pub fn single_line(text: &str) -> Cow<'_, str> {
-    escaped(text, |_| false)
+    escape(text, |_| false)
 }
 
-fn escaped(text: &str, keep: impl Fn(char) -> bool) -> Cow<'_, str> {
+fn escape(text: &str, keep: impl Fn(char) -> bool) -> Cow<'_, str> {
     let needs_escape = |ch: char| is_unsafe(ch) && !keep(ch);
     if !text.contains(needs_escape) {
         return Cow::Borrowed(text);

@@ -112,8 +112,8 @@ async fn interrupted_request_is_retried_only_if_idempotent() {
         StubServer::http(&[applied(9)]).await,
     );
     let client = client(&[first.url(), second.url()]);
-    let call = HttpRequest::new(Method::POST, "/once");
-    let error = client.request(&call).await.unwrap_err();
+    let request = HttpRequest::new(Method::POST, "/once");
+    let error = client.request(&request).await.unwrap_err();
     assert!(
         matches!(error, ClientError::OutcomeUnknown { .. }),
         "{error}"
@@ -314,8 +314,8 @@ async fn only_configured_ca_is_trusted() {
             .apply("x".to_owned(), |_, _| String::new())
             .await
     };
-    assert_eq!(apply_with_ca(&node.ca).await.unwrap().revision, 1);
-    let error = apply_with_ca(&other.ca).await.unwrap_err();
+    assert_eq!(apply_with_ca(&node.ca_pem).await.unwrap().revision, 1);
+    let error = apply_with_ca(&other.ca_pem).await.unwrap_err();
     assert!(matches!(error, ClientError::Unreachable(_)), "{error}");
     assert!(error.to_string().contains("certificate"), "{error}");
 }
@@ -345,16 +345,20 @@ async fn watch_resumes_from_last_revision_until_resync() {
         StubReply::Respond(200, resync_line),
     ])
     .await;
-    let mut seen = Vec::new();
+    let mut changes = Vec::new();
     let client = client(&[node.url()]);
     let kinds = [mesh()];
     let watched = client.watch(&kinds, 7, |revision, change| {
-        seen.push((revision, change.name));
+        changes.push((revision, change.name));
         Ok::<_, ClientError>(())
     });
     watched.await.unwrap();
-    assert_eq!(seen, [(8, "a".to_owned()), (8, "b".to_owned())]);
-    let paths: Vec<_> = node.requests().into_iter().map(|call| call.path).collect();
+    assert_eq!(changes, [(8, "a".to_owned()), (8, "b".to_owned())]);
+    let paths: Vec<_> = node
+        .requests()
+        .into_iter()
+        .map(|request| request.path)
+        .collect();
     assert_eq!(
         paths,
         [

@@ -26,7 +26,7 @@ impl RestClient {
     ///
     /// # Errors
     /// Fails if a token is unknown or is the caller's own.
-    pub async fn revoke(&self, params: &RevokeRequest) -> Result<TokenList, ClientError> {
+    pub async fn revoke_tokens(&self, params: &RevokeRequest) -> Result<TokenList, ClientError> {
         let request = HttpRequest {
             body: Bytes::from(json!(params).to_string()),
             idempotent: true,
@@ -39,7 +39,10 @@ impl RestClient {
     ///
     /// # Errors
     /// Fails if the request is rejected.
-    pub async fn rotate(&self, params: &RotateRequest) -> Result<RotateResponse, ClientError> {
+    pub async fn rotate_signing_key(
+        &self,
+        params: &RotateRequest,
+    ) -> Result<RotateResponse, ClientError> {
         let request = HttpRequest {
             body: Bytes::from(json!(params).to_string()),
             ..HttpRequest::new(Method::POST, "/torii/tokens/keys")

@@ -96,6 +96,9 @@ pub struct HttpTransport {
 impl HttpTransport {
     /// Creates a transport that trusts the PEM certificates in `ca`. If `ca` is empty, only plain
     /// HTTP works.
+    ///
+    /// # Errors
+    /// Fails if the certificates cannot be parsed.
     pub fn new(ca: &str) -> Result<Self, ClientError> {
         let connector = HttpsConnectorBuilder::new()
             .with_tls_config(tls_config(ca)?)
@@ -108,6 +111,10 @@ impl HttpTransport {
     }
 
     /// Sends a request to the node at `base` and returns once the response headers arrive.
+    ///
+    /// # Errors
+    /// Fails if no response arrives. The error tells whether the node may have received the
+    /// request.
     pub async fn send(
         &self,
         base: &Uri,
@@ -194,8 +201,8 @@ fn build_request(
     if let Some(key) = &call.idempotency_key {
         request = request.header("idempotency-key", key);
     }
-    if let Some(tag) = &call.if_match {
-        request = request.header(IF_MATCH, tag);
+    if let Some(etag) = &call.if_match {
+        request = request.header(IF_MATCH, etag);
     }
     if let Some(token) = token {
         let mut value =

@@ -9,7 +9,7 @@ use torii_api_types::ca::{CaRotationRequest, CaStatus, TrustBundleAck};
 use crate::context::{ContextFile, ContextOrigin};
 
 use super::api::decode;
-use super::members::post;
+use super::members::idempotent_post;
 use super::{ClientError, HttpRequest, RestClient};
 
 /// Response header with the digest of the global control plane's trust bundle. Absent until the
@@ -47,6 +47,7 @@ impl TrustBundleUpdater {
         }
     }
 
+    /// Records `digest` and returns whether it differs from the previous one.
     fn record_digest(&self, digest: &str) -> bool {
         let mut current_digest = self
             .current_digest
@@ -73,7 +74,7 @@ impl TrustBundleUpdater {
             let ack = TrustBundleAck {
                 digest: bundle.digest(),
             };
-            let request = post("/torii/ca/ack", &ack)?;
+            let request = idempotent_post("/torii/ca/ack", &ack)?;
             client.request(&request).await.map(drop)
         })
     }
@@ -100,6 +101,10 @@ impl RestClient {
         &self,
         rotation: CaRotationRequest,
     ) -> Result<CaStatus, ClientError> {
-        decode(&self.request(&post("/torii/ca", &rotation)?).await?)
+        decode(
+            &self
+                .request(&idempotent_post("/torii/ca", &rotation)?)
+                .await?,
+        )
     }
 }

@@ -31,7 +31,7 @@ impl RestClient {
         loop {
             let request =
                 HttpRequest::new(Method::GET, format!("/torii/watch?after={after}{kinds}"));
-            let (address, response) = self.open(&request).await?;
+            let (address, response) = self.open_stream(&request).await?;
             let mut body = response.into_body();
             let mut lines = NdjsonReader::default();
             // The stream ends when a node stops. The next request resumes from `after`.
@@ -40,17 +40,17 @@ impl RestClient {
                     continue;
                 };
                 for line in lines.push(data) {
-                    let line: WatchEvent = serde_json::from_slice(&line).map_err(|error| {
+                    let event: WatchEvent = serde_json::from_slice(&line).map_err(|error| {
                         E::from(ClientError::InvalidResponse {
                             address: address.clone(),
                             reason: error.to_string(),
                         })
                     })?;
-                    if line.resync {
+                    if event.resync {
                         return Ok(());
                     }
-                    after = line.revision.0;
-                    for change in line.changes {
+                    after = event.revision.0;
+                    for change in event.changes {
                         on_change(after, change)?;
                     }
                 }

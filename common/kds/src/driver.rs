@@ -116,7 +116,7 @@ where
 }
 
 /// Converts queued sender responses to messages. Each message is encoded only when it is written.
-pub fn responses(
+pub fn encode_responses(
     queue: mpsc::Receiver<sender::SenderResponse>,
     identifier: String,
 ) -> impl Stream<Item = DeltaDiscoveryResponse> {
@@ -124,21 +124,22 @@ pub fn responses(
 }
 
 /// Converts queued receiver requests to messages.
-pub fn requests(
+pub fn encode_requests(
     queue: mpsc::Receiver<receiver::ReceiverRequest>,
     node: NodeInfo,
 ) -> impl Stream<Item = DeltaDiscoveryRequest> {
     ReceiverStream::new(queue).map(move |request| kuma::encode_request(request, &node))
 }
 
-/// Builds a server stream that ends with the status sent on `end`, or with `UNAVAILABLE` if the
-/// channel is dropped.
+/// Builds a server stream that ends with the status sent on `close_status`, or with `UNAVAILABLE`
+/// if the channel is dropped.
 pub fn with_close_status<T>(
     items: impl Stream<Item = T>,
-    end: oneshot::Receiver<Status>,
+    close_status: oneshot::Receiver<Status>,
 ) -> impl Stream<Item = Result<T, Status>> {
-    let end = end.map(|status| Err(status.unwrap_or_else(|_| CloseReason::Stopped.status())));
-    items.map(Ok).chain(stream::once(end))
+    let close_status =
+        close_status.map(|status| Err(status.unwrap_or_else(|_| CloseReason::Stopped.status())));
+    items.map(Ok).chain(stream::once(close_status))
 }
 
 /// Runs a sender until the stream ends.
@@ -160,7 +161,7 @@ where
     loop {
         let event = tokio::select! {
             request = requests.next() => match request {
-                Some(Ok(request)) => kuma::sender_event(request),
+                Some(Ok(request)) => kuma::decode_request(request),
                 Some(Err(status)) => return CloseReason::Failed(status),
                 None => return CloseReason::Closed,
             },
@@ -296,9 +297,9 @@ struct Timers {
 impl Timers {
     fn update(&mut self, sender: &Sender) {
         let now = Instant::now();
-        let mut before = std::mem::take(&mut self.unacknowledged);
+        let mut previous = std::mem::take(&mut self.unacknowledged);
         for (type_name, nonce) in sender.unacknowledged() {
-            let since = match before.remove(type_name) {
+            let since = match previous.remove(type_name) {
                 Some((previous_nonce, since)) if previous_nonce == nonce => since,
                 _ => now,
             };
@@ -319,7 +320,7 @@ impl Timers {
             .waiting_for_mesh_since
             .iter()
             .map(|since| *since + MESH_SYNC_TIMEOUT);
-        // No timer is pending. Nothing happens if this deadline passes.
+        // If no timer is pending, use a distant deadline. Nothing happens when it passes.
         acks.chain(mesh)
             .min()
             .unwrap_or_else(|| Instant::now() + ACK_TIMEOUT * 60)

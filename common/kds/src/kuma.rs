@@ -202,7 +202,7 @@ impl ZoneHeaders {
 }
 
 /// Converts a request to a sender event.
-pub fn sender_event(request: DeltaDiscoveryRequest) -> sender::SenderEvent {
+pub fn decode_request(request: DeltaDiscoveryRequest) -> sender::SenderEvent {
     let type_name = KindName::new(&request.type_url);
     let nonce = request.response_nonce;
     if nonce.is_empty() {
@@ -245,7 +245,7 @@ pub fn encode_response(
             .as_ref()
             .map(ToString::to_string)
             .unwrap_or_default(),
-        resources: response.entries.iter().map(wire_resource).collect(),
+        resources: response.entries.iter().map(encode_resource).collect(),
         type_url: response.type_name.to_string(),
         removed_resources: response.removed.iter().map(ToString::to_string).collect(),
         nonce: response.nonce.clone(),
@@ -256,7 +256,7 @@ pub fn encode_response(
     }
 }
 
-fn wire_resource(entry: &Arc<SyncEntry>) -> WireResource {
+fn encode_resource(entry: &Arc<SyncEntry>) -> WireResource {
     WireResource {
         name: entry.key.to_string(),
         version: entry.version.to_string(),

@@ -133,7 +133,7 @@ impl SyncScope {
             return None;
         }
         let key = WireKey::new(&resource.key.mesh, &self.wire_name(resource));
-        let body = self.body(resource, &key.name)?;
+        let body = self.encode_body(resource, &key.name)?;
         let entry = SyncEntry::new(key, body);
         Some(match resource.label(label::ZONE) {
             Some(zone) if matches!(self, Self::ToZone { .. }) && is_forwarded(resource) => {
@@ -143,8 +143,8 @@ impl SyncScope {
         })
     }
 
-    /// Like `entry`, for a resource that is shared with the store.
-    fn stored_entry(&self, resource: &Arc<Resource>) -> Option<SyncEntry> {
+    /// Like `entry`, but can keep a reference to the stored resource instead of its encoded body.
+    fn entry_from_stored(&self, resource: &Arc<Resource>) -> Option<SyncEntry> {
         let entry = self.entry(resource)?;
         Some(match self {
             // A zone sends each resource once to a single global control plane. Caching the encoded
@@ -155,11 +155,11 @@ impl SyncScope {
     }
 
     /// Encodes a resource under the given wire name.
-    pub(crate) fn body(&self, resource: &Resource, wire_name: &str) -> Option<Vec<u8>> {
-        let labels = self.labels(resource, wire_name);
+    pub(crate) fn encode_body(&self, resource: &Resource, wire_name: &str) -> Option<Vec<u8>> {
+        let labels = self.wire_labels(resource, wire_name);
         let public;
         let outgoing = match self {
-            Self::ToZone { public_key, .. } if self.public_name(&resource.key).is_some() => {
+            Self::ToZone { public_key, .. } if self.public_key_name(&resource.key).is_some() => {
                 public = with_public_key(resource, *public_key)?;
                 &public
             }
@@ -174,7 +174,7 @@ impl SyncScope {
 
     /// Converts a store change from `before` to `after` into changes for the peer.
     pub fn change(&self, before: Option<&Resource>, after: Option<&Arc<Resource>>) -> Changes {
-        let upsert = after.and_then(|resource| self.stored_entry(resource));
+        let upsert = after.and_then(|resource| self.entry_from_stored(resource));
         let removal = before
             .and_then(|resource| self.key(resource))
             .filter(|key| upsert.as_ref().is_none_or(|entry| entry.key != *key));
@@ -210,7 +210,7 @@ impl SyncScope {
     ) -> BTreeMap<KindName, Vec<Arc<SyncEntry>>> {
         let mut snapshot: BTreeMap<KindName, Vec<Arc<SyncEntry>>> = BTreeMap::new();
         for resource in resources {
-            if let Some(entry) = self.stored_entry(resource) {
+            if let Some(entry) = self.entry_from_stored(resource) {
                 snapshot
                     .entry(resource.key.kind.clone())
                     .or_default()
@@ -229,7 +229,7 @@ impl SyncScope {
     }
 
     fn wire_name(&self, resource: &Resource) -> String {
-        if let Some(name) = self.public_name(&resource.key) {
+        if let Some(name) = self.public_key_name(&resource.key) {
             return name;
         }
         // Forwarded resources always get hashed names, because different zones often use the same
@@ -250,15 +250,15 @@ impl SyncScope {
     /// Returns the name under which a signing key is sent as a public key, or `None` if it is not
     /// converted. Kuma zones can verify dataplane tokens only with the private key
     /// (`pkg/core/tokens/meshed_signing_key_accessor.go`, 2.13).
-    fn public_name(&self, key: &ResourceKey) -> Option<String> {
+    fn public_key_name(&self, key: &ResourceKey) -> Option<String> {
         match self {
-            Self::ToZone { variant, .. } => zone_key_name(key)
-                .or_else(|| mesh_key_name(key).filter(|_| *variant == Variant::Torii)),
+            Self::ToZone { variant, .. } => zone_public_key_name(key)
+                .or_else(|| mesh_public_key_name(key).filter(|_| *variant == Variant::Torii)),
             Self::ToGlobal { .. } => None,
         }
     }
 
-    fn labels(&self, resource: &Resource, wire_name: &str) -> BTreeMap<String, String> {
+    fn wire_labels(&self, resource: &Resource, wire_name: &str) -> BTreeMap<String, String> {
         let mut labels = BTreeMap::from(&resource.labels);
         // Only the global control plane uses this label, and its value is not valid in Kubernetes.
         labels.remove(label::ZONES);
@@ -346,11 +346,11 @@ fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
             name => name == CLUSTER_ID_CONFIG,
         },
         "GlobalSecret" => {
-            zone_key_name(&resource.key).is_some() || resource.key.name == ZONE_REVOCATIONS
+            zone_public_key_name(&resource.key).is_some() || resource.key.name == ZONE_REVOCATIONS
         }
         // Do not sync a signing key that is named after another mesh. No zone uses it.
         "Secret" if resource.key.name.starts_with(MESH_SIGNING_KEY) => {
-            mesh_key_name(&resource.key).is_some()
+            mesh_public_key_name(&resource.key).is_some()
         }
         _ => true,
     }
@@ -358,7 +358,7 @@ fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
 
 /// Returns the name under which zones receive `zone-token-signing-key-N`. A name without a suffix
 /// is serial 0 (kds §3.2).
-fn zone_key_name(key: &ResourceKey) -> Option<String> {
+fn zone_public_key_name(key: &ResourceKey) -> Option<String> {
     if key.kind.as_str() != "GlobalSecret" {
         return None;
     }
@@ -368,7 +368,7 @@ fn zone_key_name(key: &ResourceKey) -> Option<String> {
 
 /// Returns the name under which Torii zones receive `dataplane-token-signing-key-MESH-N`. A key
 /// with a non-numeric suffix also signs, as serial 0.
-fn mesh_key_name(key: &ResourceKey) -> Option<String> {
+fn mesh_public_key_name(key: &ResourceKey) -> Option<String> {
     if key.kind.as_str() != "Secret" {
         return None;
     }

@@ -39,17 +39,17 @@ pub use state_machine::Sender;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageLimits {
     /// Deltas larger than this are split.
-    pub chunk: usize,
+    pub max_delta_bytes: usize,
     /// The peer's message size limit. Responses use at most 90% of it.
-    pub message: usize,
+    pub max_message_bytes: usize,
 }
 
 impl Default for MessageLimits {
     /// Returns 1 MiB per delta and 10 MiB per message (kds §1.1).
     fn default() -> Self {
         Self {
-            chunk: 1 << 20,
-            message: 10 << 20,
+            max_delta_bytes: 1 << 20,
+            max_message_bytes: 10 << 20,
         }
     }
 }
@@ -57,7 +57,7 @@ impl Default for MessageLimits {
 impl MessageLimits {
     /// Returns the maximum size of a response, in bytes.
     pub fn max_response_bytes(self) -> usize {
-        self.message / 10 * 9
+        self.max_message_bytes / 10 * 9
     }
 }
 

@@ -90,11 +90,11 @@ impl ServiceInsights {
             let removed = before.filter(|resource| {
                 self.update_counts(resource, |count| *count = count.saturating_sub(1))
             });
-            let new = after.filter(|resource| self.update_counts(resource, |count| *count += 1));
+            let added = after.filter(|resource| self.update_counts(resource, |count| *count += 1));
             affected_meshes.extend(
                 removed
                     .into_iter()
-                    .chain(new)
+                    .chain(added)
                     .map(|resource| &resource.key.mesh),
             );
         }

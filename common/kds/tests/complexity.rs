@@ -8,7 +8,7 @@ use prost_types::Any;
 
 use torii_kds::WireKey;
 use torii_kds::fencing::{FenceState, GlobalFence};
-use torii_kds::kuma::{KdsPeer, decode_response, sender_event};
+use torii_kds::kuma::{KdsPeer, decode_request, decode_response};
 use torii_kds::receiver::{
     ReceivedItem, ReceivedResponse, Receiver, ReceiverConfig, ReceiverEvent,
 };
@@ -27,10 +27,10 @@ use torii_complexity::{Bounds, Shape};
 
 const BOUNDS: Bounds = Bounds {
     length: 64 * 1024,
-    peak: 256,
-    allocated: 512,
-    error_bytes: 1024 * 1024,
-    time: true,
+    peak_per_byte: 256,
+    allocated_per_byte: 512,
+    max_error_bytes: 1024 * 1024,
+    measure_time: true,
 };
 
 fn text(text: &str) -> Value {
@@ -110,7 +110,7 @@ fn request_cost_is_linear() {
         let request = DeltaDiscoveryRequest::decode(bytes.as_slice()).unwrap();
         let peer = request.node.as_ref().map(KdsPeer::from_node);
         std::hint::black_box(peer.map(|peer| peer.message_limit()));
-        std::hint::black_box(sender_event(request));
+        std::hint::black_box(decode_request(request));
         0
     });
 }
@@ -135,7 +135,7 @@ fn response(length: usize, value: Vec<u8>) -> Vec<u8> {
     .encode_to_vec()
 }
 
-fn kuma(spec: Any, labels: usize) -> Vec<u8> {
+fn encode_kuma_resource(spec: Any, labels: usize) -> Vec<u8> {
     let labels = (0..labels).map(|number| (number.to_string(), "a".to_owned()));
     let meta = kuma_resource::Meta {
         name: "a".to_owned(),
@@ -157,12 +157,12 @@ const RESPONSES: &[Shape<Vec<u8>>] = &[
         response(length, vec![0xff; 16])
     }),
     ("resources without a spec", |length| {
-        response(length, kuma(Any::default(), 0))
+        response(length, encode_kuma_resource(Any::default(), 0))
     }),
     ("resources with a malformed spec", |length| {
         response(
             length,
-            kuma(
+            encode_kuma_resource(
                 Any {
                     value: vec![0xff; 64],
                     ..Any::default()
@@ -172,7 +172,7 @@ const RESPONSES: &[Shape<Vec<u8>>] = &[
         )
     }),
     ("resource with many labels", |length| {
-        response(1, kuma(Any::default(), length / 12))
+        response(1, encode_kuma_resource(Any::default(), length / 12))
     }),
     ("removed names", |length| {
         let response = DeltaDiscoveryResponse {

@@ -40,17 +40,20 @@ pub async fn run<K: Reconciler>(
     };
     loop {
         let is_leader = members.borrow_and_update().is_leader();
-        let (seen, requeue_at) = match controller.step(is_leader).await {
+        let (reconciled_revision, requeue_at) = match controller.step(is_leader).await {
             Next::Now => continue,
             Next::Delay(delay) => {
                 tokio::time::sleep(delay).await;
                 continue;
             }
-            Next::Wait { seen, requeue_at } => (seen, requeue_at),
+            Next::Wait {
+                reconciled_revision,
+                requeue_at,
+            } => (reconciled_revision, requeue_at),
             Next::Stop => return,
         };
         let running = tokio::select! {
-            running = wait_for_trigger(&controller.reconciler, controller.store.watch(seen)) => running,
+            running = wait_for_trigger(&controller.reconciler, controller.store.watch(reconciled_revision)) => running,
             changed = members.changed() => changed.is_ok(),
             () = trigger.notified() => true,
             () = wait_until(requeue_at) => true,
@@ -75,9 +78,9 @@ enum Next {
     Now,
     /// Reconcile after a delay. Changes in the meantime are handled together.
     Delay(Duration),
-    /// Reconcile on a relevant change after revision `seen`, or at `requeue_at`.
+    /// Reconcile on a relevant change after `reconciled_revision`, or at `requeue_at`.
     Wait {
-        seen: Revision,
+        reconciled_revision: Revision,
         requeue_at: Option<Timestamp>,
     },
     /// Exit, because the store has stopped.
@@ -121,7 +124,7 @@ impl<K: Reconciler> Controller<K> {
         self.backoff.reset();
         self.status.set_blocked(K::NAME, plan.blocked);
         Next::Wait {
-            seen: view.revision(),
+            reconciled_revision: view.revision(),
             requeue_at: plan.requeue_at,
         }
     }

@@ -74,7 +74,7 @@ pub fn admit(
         }
     };
     violations.extend(validated.violations);
-    violations.extend(validated.strict);
+    violations.extend(validated.strict_violations);
     let spec = validated.spec;
     let labels = labels::compute(kind, &parsed.key, &parsed.labels, validated.labels, mode);
     if spec.len() > MAX_SPEC_BYTES {
@@ -100,7 +100,7 @@ pub fn admit(
 /// Rejects masked private keys. Writing back a redacted document would overwrite the real keys.
 fn check_not_masked(parsed: &ParsedResource) -> Violations {
     let mut violations = Violations::new();
-    for field in redact::scan_spec(parsed.kind, &parsed.spec).masks {
+    for field in redact::scan_spec(parsed.kind, &parsed.spec).already_masked {
         violations.add(
             field,
             "is masked because the document was read without permission to view private keys. Read it as an admin, or reference a Secret",

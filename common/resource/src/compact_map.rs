@@ -102,12 +102,12 @@ impl<'a> IntoIterator for &'a CompactMap {
 /// If a key occurs several times, the last value wins.
 impl<K: AsRef<str>, V: AsRef<str>> Extend<(K, V)> for CompactMap {
     fn extend<T: IntoIterator<Item = (K, V)>>(&mut self, entries: T) {
-        let more: Vec<(K, V)> = entries.into_iter().collect();
-        let more = more
+        let added: Vec<(K, V)> = entries.into_iter().collect();
+        let added = added
             .iter()
             .map(|(key, value)| (key.as_ref(), value.as_ref()));
-        let all: BTreeMap<&str, &str> = self.iter().chain(more).collect();
-        *self = Self::from_sorted(all);
+        let merged: BTreeMap<&str, &str> = self.iter().chain(added).collect();
+        *self = Self::from_sorted(merged);
     }
 }
 

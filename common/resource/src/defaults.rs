@@ -21,7 +21,7 @@ use crate::tags::{ANY, SERVICE, Tags};
 
 /// Timeouts used when no policy sets any. A lost handshake packet is retransmitted after one
 /// second, so two seconds are enough to connect and limit the delay caused by an unreachable host.
-pub const TIMEOUTS: kuma::timeout::Conf = kuma::timeout::Conf {
+pub const DEFAULT_TIMEOUTS: kuma::timeout::Conf = kuma::timeout::Conf {
     connect_timeout: seconds(2),
     tcp: Some(TimeoutTcp {
         idle_timeout: seconds(3_600),
@@ -37,8 +37,8 @@ pub const TIMEOUTS: kuma::timeout::Conf = kuma::timeout::Conf {
 
 /// Circuit breaker thresholds used when no policy sets any. They match a gateway's connection
 /// limit, so that a thousand open WebSockets do not block other clients. The retry limit is high
-/// because every second request may be a retry while an endpoint is down.
-pub const THRESHOLDS: Thresholds = Thresholds {
+/// because one in two requests may be a retry while an endpoint is down.
+pub const DEFAULT_THRESHOLDS: Thresholds = Thresholds {
     max_connections: Some(50_000),
     max_pending_requests: Some(50_000),
     max_retries: Some(1_024),
@@ -48,11 +48,11 @@ pub const THRESHOLDS: Thresholds = Thresholds {
 /// Value of `skipCreatingInitialPolicies` that skips all policies.
 const SKIP_ALL: &str = "*";
 /// Name prefixes of the default policies.
-const CIRCUIT_BREAKER: &str = "circuit-breaker-all";
-const RETRY: &str = "retry-all";
-const TIMEOUT: &str = "timeout-all";
+const CIRCUIT_BREAKER_PREFIX: &str = "circuit-breaker-all";
+const RETRY_PREFIX: &str = "retry-all";
+const TIMEOUT_PREFIX: &str = "timeout-all";
 /// Name prefix of the default TrafficRoute.
-const ROUTE: &str = "route-all";
+const ROUTE_PREFIX: &str = "route-all";
 
 /// Returns the keys and encoded specs of a new mesh's default policies, sorted by kind.
 ///
@@ -60,11 +60,15 @@ const ROUTE: &str = "route-all";
 /// not overwrite existing resources.
 pub fn default_policies(mesh: &str, skip: &[String]) -> Vec<(ResourceKey, Bytes)> {
     let all = [
-        policy::<CircuitBreaker>(CIRCUIT_BREAKER, mesh, &circuit_breaker(THRESHOLDS)),
-        policy::<Retry>(RETRY, mesh, &retry(None)),
-        policy::<Timeout>(TIMEOUT, mesh, &timeout(TIMEOUTS)),
-        policy::<TrafficPermission>("allow-all", mesh, &traffic_permission()),
-        policy::<TrafficRoute>(ROUTE, mesh, &traffic_route()),
+        encode_policy::<CircuitBreaker>(
+            CIRCUIT_BREAKER_PREFIX,
+            mesh,
+            &circuit_breaker(DEFAULT_THRESHOLDS),
+        ),
+        encode_policy::<Retry>(RETRY_PREFIX, mesh, &retry(None)),
+        encode_policy::<Timeout>(TIMEOUT_PREFIX, mesh, &timeout(DEFAULT_TIMEOUTS)),
+        encode_policy::<TrafficPermission>("allow-all", mesh, &traffic_permission()),
+        encode_policy::<TrafficRoute>(ROUTE_PREFIX, mesh, &traffic_route()),
     ];
     all.into_iter()
         .filter(|(key, _)| {
@@ -82,14 +86,15 @@ pub fn default_policies(mesh: &str, skip: &[String]) -> Vec<(ResourceKey, Bytes)
 /// values, use a policy with another name or change any field.
 pub(crate) fn upgrade_legacy_default<K: Kind>(key: &ResourceKey, spec: K::Spec) -> K::Spec {
     let encodings = match K::DESCRIPTOR.name {
-        "CircuitBreaker" if has_default_name(CIRCUIT_BREAKER, key) => {
-            [LEGACY_THRESHOLDS, THRESHOLDS].map(|limits| circuit_breaker(limits).encode_to_vec())
+        "CircuitBreaker" if has_default_name(CIRCUIT_BREAKER_PREFIX, key) => {
+            [LEGACY_THRESHOLDS, DEFAULT_THRESHOLDS]
+                .map(|limits| circuit_breaker(limits).encode_to_vec())
         }
-        "Retry" if has_default_name(RETRY, key) => {
+        "Retry" if has_default_name(RETRY_PREFIX, key) => {
             [seconds(16), None].map(|per_try| retry(per_try).encode_to_vec())
         }
-        "Timeout" if has_default_name(TIMEOUT, key) => {
-            [LEGACY_TIMEOUTS, TIMEOUTS].map(|timeouts| timeout(timeouts).encode_to_vec())
+        "Timeout" if has_default_name(TIMEOUT_PREFIX, key) => {
+            [LEGACY_TIMEOUTS, DEFAULT_TIMEOUTS].map(|timeouts| timeout(timeouts).encode_to_vec())
         }
         _ => return spec,
     };
@@ -103,7 +108,7 @@ pub(crate) fn upgrade_legacy_default<K: Kind>(key: &ResourceKey, spec: K::Spec) 
 
 const LEGACY_TIMEOUTS: kuma::timeout::Conf = kuma::timeout::Conf {
     connect_timeout: seconds(5),
-    ..TIMEOUTS
+    ..DEFAULT_TIMEOUTS
 };
 const LEGACY_THRESHOLDS: Thresholds = Thresholds {
     max_connections: Some(1_024),
@@ -114,7 +119,7 @@ const LEGACY_THRESHOLDS: Thresholds = Thresholds {
 
 /// Returns whether this is the mesh's unmodified default TrafficRoute.
 pub fn is_default_route(key: &ResourceKey, spec: &kuma::TrafficRoute) -> bool {
-    has_default_name(ROUTE, key) && *spec == traffic_route()
+    has_default_name(ROUTE_PREFIX, key) && *spec == traffic_route()
 }
 
 /// Returns whether the name is `<prefix>-<mesh>`.
@@ -123,7 +128,7 @@ fn has_default_name(prefix: &str, key: &ResourceKey) -> bool {
     rest.and_then(|rest| rest.strip_prefix('-')) == Some(&key.mesh)
 }
 
-fn policy<K: Kind>(prefix: &str, mesh: &str, spec: &K::Spec) -> (ResourceKey, Bytes) {
+fn encode_policy<K: Kind>(prefix: &str, mesh: &str, spec: &K::Spec) -> (ResourceKey, Bytes) {
     (
         ResourceKey::of::<K>(mesh, &format!("{prefix}-{mesh}")),
         spec.encode_to_vec().into(),
@@ -293,7 +298,7 @@ mod tests {
             };
             let validated = kind.validate(&spec, &context).unwrap();
             assert!(validated.violations.is_empty(), "{key}");
-            assert!(validated.strict.is_empty(), "{key}");
+            assert!(validated.strict_violations.is_empty(), "{key}");
             assert_eq!(kind.normalize(&spec).unwrap(), spec, "{key}");
         }
     }

@@ -17,7 +17,7 @@ const TOO_LONG: &str = "it is longer than 292 years";
 ///
 /// # Errors
 /// Returns the reason if the string is malformed or out of range.
-pub fn nanoseconds(text: &str) -> Result<i64, &'static str> {
+pub fn parse_nanos(text: &str) -> Result<i64, &'static str> {
     let (negative, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
@@ -37,7 +37,7 @@ pub fn nanoseconds(text: &str) -> Result<i64, &'static str> {
         let (unit, tail) = tail.split_at(end);
         let found = UNITS.iter().find(|(name, _)| *name == unit);
         let (_, scale) = found.ok_or("a unit is unknown")?;
-        let added = total.checked_add(scaled(number, *scale)?);
+        let added = total.checked_add(scale_to_nanos(number, *scale)?);
         total = added.ok_or(TOO_LONG)?;
         rest = tail;
     }
@@ -45,7 +45,7 @@ pub fn nanoseconds(text: &str) -> Result<i64, &'static str> {
 }
 
 /// Converts a decimal number of units to nanoseconds. Like Go, truncates fractions of a nanosecond.
-fn scaled(number: &str, unit: u64) -> Result<i64, &'static str> {
+fn scale_to_nanos(number: &str, unit_nanos: u64) -> Result<i64, &'static str> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {
         return Err("a number is malformed");
@@ -57,7 +57,7 @@ fn scaled(number: &str, unit: u64) -> Result<i64, &'static str> {
     // A unit has at most 13 digits, so further fractional digits are below one nanosecond.
     let fraction = &fraction[..fraction.len().min(18)];
     let divisor = (0..fraction.len()).fold(1, |divisor, _| divisor * 10);
-    let total = u128::from(parse_digits(whole)?) * u128::from(unit)
-        + u128::from(parse_digits(fraction)?) * u128::from(unit) / divisor;
+    let total = u128::from(parse_digits(whole)?) * u128::from(unit_nanos)
+        + u128::from(parse_digits(fraction)?) * u128::from(unit_nanos) / divisor;
     i64::try_from(total).map_err(|_| TOO_LONG)
 }

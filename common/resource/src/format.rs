@@ -22,8 +22,8 @@ pub mod universal;
 pub mod yaml;
 
 pub use document::{
-    Document, DocumentFormat, ParseMode, ParsedDocument, ParsedResource, ReadOptions, entries,
-    from_json, from_text,
+    Document, DocumentFormat, ParseMode, ParsedDocument, ParsedResource, ReadOptions, from_json,
+    from_text, parse_documents,
 };
 pub use error::{DocumentLocation, FormatError, InvalidDocument};
 pub use proto_json::Strictness;

@@ -22,17 +22,17 @@ const MAX_COMPARED: usize = 16;
 /// Sort key of a match. The fields are declared in order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MatchRank {
-    kind: Kind,
-    longest: Reverse<usize>,
+    kind: PathKind,
+    path_len: Reverse<usize>,
     any_method: bool,
-    headers: Reverse<usize>,
-    queries: Reverse<usize>,
+    header_count: Reverse<usize>,
+    query_count: Reverse<usize>,
     /// For a prefix, excludes the trailing slash.
     path: Arc<str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum PathKind {
     Exact,
     Prefix,
     Regex,
@@ -42,19 +42,19 @@ impl MatchRank {
     /// Returns the rank of a match. A match without a path ranks as the prefix `/`.
     pub fn new(route_match: &Match) -> Self {
         let (kind, path) = match &route_match.path {
-            None => (Kind::Prefix, ""),
+            None => (PathKind::Prefix, ""),
             Some(path) => match path.r#match() {
-                PathType::Exact => (Kind::Exact, &*path.value),
-                PathType::Prefix => (Kind::Prefix, path.value.trim_end_matches('/')),
-                PathType::Regex => (Kind::Regex, &*path.value),
+                PathType::Exact => (PathKind::Exact, &*path.value),
+                PathType::Prefix => (PathKind::Prefix, path.value.trim_end_matches('/')),
+                PathType::Regex => (PathKind::Regex, &*path.value),
             },
         };
         Self {
             kind,
-            longest: Reverse(path.len()),
+            path_len: Reverse(path.len()),
             any_method: route_match.method == HttpMethod::None as i32,
-            headers: Reverse(route_match.headers.len()),
-            queries: Reverse(route_match.query_parameters.len()),
+            header_count: Reverse(route_match.headers.len()),
+            query_count: Reverse(route_match.query_parameters.len()),
             path: Arc::from(path),
         }
     }
@@ -63,13 +63,13 @@ impl MatchRank {
     pub fn explain_order(&self, earlier: &Self) -> Option<&'static str> {
         Some(if self.kind != earlier.kind {
             "exact paths come before prefixes, and prefixes before regular expressions"
-        } else if self.longest != earlier.longest {
+        } else if self.path_len != earlier.path_len {
             "the longer path comes first"
         } else if self.any_method != earlier.any_method {
             "a match with a method comes first"
-        } else if self.headers != earlier.headers {
+        } else if self.header_count != earlier.header_count {
             "the match with more headers comes first"
-        } else if self.queries != earlier.queries {
+        } else if self.query_count != earlier.query_count {
             "the match with more query parameters comes first"
         } else if self.path != earlier.path {
             "paths of equal length are sorted alphabetically"
@@ -115,12 +115,12 @@ pub fn unsatisfiable_reason(route_match: &Match) -> Option<String> {
             return Some(reason.to_owned());
         }
     }
-    contradiction(route_match)
+    find_contradiction(route_match)
 }
 
 /// Describes a contradiction between two conditions on the same header or query parameter, if there
 /// is one.
-fn contradiction(route_match: &Match) -> Option<String> {
+fn find_contradiction(route_match: &Match) -> Option<String> {
     let headers = || route_match.headers.iter().take(MAX_COMPARED);
     for (header, other) in headers().flat_map(|first| headers().map(move |other| (first, other))) {
         let name = &header.name;
@@ -174,13 +174,13 @@ pub fn find_shadowed<'m>(
             .find(|earlier| get(*earlier).is_some_and(|earlier| subsumes(earlier, candidate)));
         found.extend(earlier.map(|earlier| (later, earlier)));
     }
-    let first_regex = ranks.partition_point(|rank| rank.kind != Kind::Regex);
+    let first_regex = ranks.partition_point(|rank| rank.kind != PathKind::Regex);
     if first_regex < ranks.len() {
         let prefixes = PrefixIndex::new(&ranks[..first_regex]);
         let shadowed = (first_regex..ranks.len()).filter_map(|later| {
             Some((
                 later,
-                prefixes.covering(&literal_prefix(&ranks[later].path))?,
+                prefixes.find_covering(&literal_prefix(&ranks[later].path))?,
             ))
         });
         found.extend(shadowed);
@@ -221,10 +221,10 @@ struct PrefixIndex(BTreeMap<String, usize>);
 impl PrefixIndex {
     fn new(ranks: &[&MatchRank]) -> Self {
         let unconditional = ranks.iter().enumerate().filter(|(_, rank)| {
-            rank.kind == Kind::Prefix
+            rank.kind == PathKind::Prefix
                 && rank.any_method
-                && rank.headers.0 == 0
-                && rank.queries.0 == 0
+                && rank.header_count.0 == 0
+                && rank.query_count.0 == 0
         });
         let mut all: Vec<(String, usize)> = unconditional
             .map(|(index, rank)| (format!("{}/", rank.path), index))
@@ -244,7 +244,7 @@ impl PrefixIndex {
 
     /// Returns the index of the prefix that covers all paths starting with `prefix`. Every path
     /// starts with a slash.
-    fn covering(&self, prefix: &str) -> Option<usize> {
+    fn find_covering(&self, prefix: &str) -> Option<usize> {
         let prefix = if prefix.is_empty() { "/" } else { prefix };
         let (path, index) = self
             .0

@@ -204,8 +204,8 @@ mod tests {
 
     #[test]
     fn paths_invalid_for_envoy_are_rejected() {
-        for bad in ["", "*", "a", "/a#f", "/a%00", "/é", "/a b", "/?q#"] {
-            assert!(normalize(bad).is_err(), "{bad}");
+        for invalid in ["", "*", "a", "/a#f", "/a%00", "/é", "/a b", "/?q#"] {
+            assert!(normalize(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -211,7 +211,7 @@ pub struct ValidatedSpec {
     /// Violations of Kuma's rules (see [`Kind::validate`]).
     pub violations: Violations,
     /// Violations that only apply to REST and CLI writes (see [`Kind::validate_strict`]).
-    pub strict: Violations,
+    pub strict_violations: Violations,
     /// Labels derived from the spec.
     pub labels: ComputedLabels,
     /// The canonically encoded spec, with defaults applied.
@@ -226,14 +226,14 @@ impl ValidatedSpec {
     ) -> Result<Self, prost::DecodeError> {
         let mut spec = K::Spec::decode(spec)?;
         // Like Kuma, validate the submitted spec before applying defaults (resources §3.14).
-        let (violations, strict) = (
+        let (violations, strict_violations) = (
             K::validate(&spec, context),
             K::validate_strict(&spec, context),
         );
         K::set_defaults(&mut spec, context);
         Ok(Self {
             violations,
-            strict,
+            strict_violations,
             labels: K::computed_labels(&spec),
             spec: spec.encode_to_vec(),
         })
@@ -245,7 +245,7 @@ impl fmt::Debug for ValidatedSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ValidatedSpec")
             .field("violations", &self.violations)
-            .field("strict", &self.strict)
+            .field("strict", &self.strict_violations)
             .field("labels", &self.labels)
             .field("spec_bytes", &self.spec.len())
             .finish()
@@ -326,7 +326,7 @@ impl KindEntry {
             Validator::Message { validate, .. } => validate(spec, context),
             Validator::Opaque(fields) => Ok(ValidatedSpec {
                 violations: opaque::check(fields, spec),
-                strict: Violations::new(),
+                strict_violations: Violations::new(),
                 labels: Vec::new(),
                 spec: spec.to_vec(),
             }),

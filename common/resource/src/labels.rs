@@ -28,7 +28,7 @@ const MAX_PREFIX_BYTES: usize = 253;
 const MAX_LABEL_BYTES: usize = 63;
 
 /// Labels that cannot change after creation.
-const IMMUTABLE: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
+const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
 const USER_LABELS: [&str; 3] = [label::ZONES, label::TUNNEL_TARGET_ZONE, label::TUNNEL_PORT];
@@ -53,7 +53,7 @@ pub(crate) fn warn_unknown(user_labels: &Labels, warnings: &mut Violations) {
         {
             let known = USER_LABELS.join(", ");
             let reason = format!("unknown Torii label has no effect; known labels: {known}");
-            warnings.add(field(label), reason);
+            warnings.add(label_path(label), reason);
         }
     }
 }
@@ -72,17 +72,17 @@ pub fn check(
     if let Some(value) = user_labels.get(label::ZONES)
         && let Err(reason) = zone_scope::check(descriptor, mode, value)
     {
-        violations.add(field(label::ZONES), reason);
+        violations.add(label_path(label::ZONES), reason);
     }
     for (label, reason) in tunnel::check(descriptor, user_labels, mode) {
-        violations.add(field(label), reason);
+        violations.add(label_path(label), reason);
     }
     let mut require = |label: &str, expected: &str, reason: &str| {
         if user_labels
             .get(label)
             .is_some_and(|value| value != expected)
         {
-            violations.add(field(label), reason);
+            violations.add(label_path(label), reason);
         }
     };
     match mode {
@@ -118,7 +118,7 @@ pub fn check(
         && !user_labels.contains_key(label::ORIGIN)
     {
         violations.add(
-            field(label::ORIGIN),
+            label_path(label::ORIGIN),
             "the origin label must be set to 'zone'",
         );
     }
@@ -127,7 +127,7 @@ pub fn check(
         && !is_dns_label(workload)
     {
         violations.add(
-            field(WORKLOAD),
+            label_path(WORKLOAD),
             "must be a DNS label: at most 63 lowercase letters, digits and '-', starting with a letter",
         );
     }
@@ -168,11 +168,11 @@ pub fn compute(
 /// computed labels.
 pub fn check_immutable(before: &Labels, after: &Labels) -> Violations {
     let mut violations = Violations::new();
-    for label in IMMUTABLE {
+    for label in IMMUTABLE_LABELS {
         let (before, after) = (before.get(label), after.get(label));
         if before.is_some() && before != after {
             violations.add(
-                field(label),
+                label_path(label),
                 "cannot be changed or removed: delete the resource and create it again",
             );
         }
@@ -193,25 +193,25 @@ fn check_syntax(label: &str, value: &str, violations: &mut Violations) {
         .map_or((None, label), |(prefix, name)| (Some(prefix), name));
     if prefix.is_some_and(|prefix| prefix.len() > MAX_PREFIX_BYTES || !name::is_subdomain(prefix)) {
         violations.add(
-            field(label),
+            label_path(label),
             "the label key prefix before '/' must be a lowercase DNS name",
         );
     }
     if name.is_empty() || !is_qualified(name) {
         violations.add(
-            field(label),
+            label_path(label),
             "a label key must be at most 63 letters, digits, '-', '_' and '.', and must start and end with a letter or digit",
         );
     }
     let valid = match label {
-        label::DISPLAY_NAME => value.len() <= name::MAX_NAME,
+        label::DISPLAY_NAME => value.len() <= name::MAX_NAME_BYTES,
         // Validated separately, and never stored in a zone's Kubernetes cluster.
         label::ZONES => true,
         _ => value.is_empty() || is_qualified(value),
     };
     if !valid {
         violations.add(
-            field(label),
+            label_path(label),
             "a label value must be at most 63 letters, digits, '-', '_' and '.', and must start and end with a letter or digit",
         );
     }
@@ -236,7 +236,7 @@ fn is_dns_label(text: &str) -> bool {
         && text.as_bytes().first().is_some_and(u8::is_ascii_lowercase)
 }
 
-fn field(label: &str) -> String {
+fn label_path(label: &str) -> String {
     format!("labels[{label:?}]")
 }
 

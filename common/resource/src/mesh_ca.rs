@@ -14,7 +14,9 @@ use torii_proto::kuma::mesh::v1alpha1::{CertificateAuthorityBackend, Mesh as Spe
 use crate::format::proto_struct;
 use crate::kinds::Secret;
 use crate::meta::ResourceKey;
-use crate::validation::{CANNOT_BE_EMPTY, is_lower_dns_name, is_simple_duration, simple_duration};
+use crate::validation::{
+    CANNOT_BE_EMPTY, is_lower_dns_name, is_simple_duration, parse_simple_duration,
+};
 use crate::violation::Violations;
 
 /// Supported CA backend types.
@@ -22,8 +24,8 @@ const BUILTIN: &str = "builtin";
 const PROVIDED: &str = "provided";
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
-const DEFAULT_VALIDITY: Duration = YEAR.saturating_mul(10);
-const DEFAULT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const DEFAULT_CA_VALIDITY: Duration = YEAR.saturating_mul(10);
+const DEFAULT_PROXY_CERT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Maximum validity. X.509 dates end in the year 9999, and a century is more than enough.
 const MAX_VALIDITY: Duration = YEAR.saturating_mul(100);
 const DEFAULT_BITS: u32 = 2048;
@@ -91,9 +93,9 @@ pub fn enabled_backend(spec: &Spec) -> Option<&CertificateAuthorityBackend> {
 /// Returns the lifetime of proxy certificates: `dpCert.rotation.expiration`, or 24 hours if it is
 /// unset or invalid.
 pub fn certificate_lifetime(backend: &CertificateAuthorityBackend) -> Duration {
-    rotation(backend)
+    rotation_expiration(backend)
         .and_then(parse_validity)
-        .unwrap_or(DEFAULT_LIFETIME)
+        .unwrap_or(DEFAULT_PROXY_CERT_LIFETIME)
 }
 
 /// Parses the CA backend at position `index` of a Mesh.
@@ -108,8 +110,8 @@ pub fn parse_backend(
     let path = format!("mtls.backends[{index}]");
     let mut violations = Violations::new();
     let parsed = match backend.r#type.as_str() {
-        BUILTIN => builtin(mesh, &path, backend, &mut violations),
-        PROVIDED => provided(mesh, &path, backend, &mut violations),
+        BUILTIN => parse_builtin(mesh, &path, backend, &mut violations),
+        PROVIDED => parse_provided(mesh, &path, backend, &mut violations),
         _ => {
             // The message recorded from Kuma's Mesh manager.
             let reason = "could not find installed plugin for this type";
@@ -131,7 +133,7 @@ pub(crate) fn check(mesh: &str, spec: &Spec) -> Violations {
             violations.extend(errors);
         }
         // Another rule reports malformed durations.
-        let lifetime = rotation(backend).filter(|text| is_simple_duration(text));
+        let lifetime = rotation_expiration(backend).filter(|text| is_simple_duration(text));
         if lifetime.is_some_and(|text| parse_validity(text).is_none()) {
             violations.add(
                 "mtls.dpcert.rotation.expiration",
@@ -144,7 +146,7 @@ pub(crate) fn check(mesh: &str, spec: &Spec) -> Violations {
 
 /// Returns the keys of the Secrets that `backend` references. Returns none if the backend is
 /// invalid.
-pub fn secrets(mesh: &str, backend: &CertificateAuthorityBackend) -> Vec<ResourceKey> {
+pub fn referenced_secrets(mesh: &str, backend: &CertificateAuthorityBackend) -> Vec<ResourceKey> {
     let Ok(ca) = parse_backend(mesh, 0, backend) else {
         return Vec::new();
     };
@@ -159,15 +161,15 @@ pub fn secrets(mesh: &str, backend: &CertificateAuthorityBackend) -> Vec<Resourc
 
 /// Parses a certificate validity, which must be positive and at most [`MAX_VALIDITY`].
 fn parse_validity(text: &str) -> Option<Duration> {
-    simple_duration(text).filter(|duration| !duration.is_zero() && *duration <= MAX_VALIDITY)
+    parse_simple_duration(text).filter(|duration| !duration.is_zero() && *duration <= MAX_VALIDITY)
 }
 
-fn rotation(backend: &CertificateAuthorityBackend) -> Option<&str> {
+fn rotation_expiration(backend: &CertificateAuthorityBackend) -> Option<&str> {
     let rotation = backend.dp_cert.as_ref()?.rotation.as_ref()?;
     Some(&rotation.expiration)
 }
 
-fn builtin(
+fn parse_builtin(
     mesh: &str,
     path: &str,
     backend: &CertificateAuthorityBackend,
@@ -184,9 +186,9 @@ fn builtin(
             ),
         );
     }
-    let settings = proto_struct::object(backend.conf.as_ref(), "caCert").and_then(|ca| {
-        let bits = proto_struct::unsigned(ca, "RSAbits");
-        let expiration = proto_struct::text(ca, "expiration");
+    let settings = proto_struct::get_object(backend.conf.as_ref(), "caCert").and_then(|ca| {
+        let bits = proto_struct::get_u32(ca, "RSAbits");
+        let expiration = proto_struct::get_str(ca, "expiration");
         bits.and_then(|bits| Ok((bits, expiration?)))
             .map_err(|reason| format!("caCert.{reason}"))
     });
@@ -205,8 +207,8 @@ fn builtin(
         );
     }
     let validity = match expiration {
-        "" => Some(DEFAULT_VALIDITY),
-        text => simple_duration(text)
+        "" => Some(DEFAULT_CA_VALIDITY),
+        text => parse_simple_duration(text)
             .filter(|validity| !validity.is_zero() && *validity <= MAX_VALIDITY),
     };
     if validity.is_none() {
@@ -226,7 +228,7 @@ fn builtin(
     })
 }
 
-fn provided(
+fn parse_provided(
     mesh: &str,
     path: &str,
     backend: &CertificateAuthorityBackend,
@@ -234,8 +236,8 @@ fn provided(
 ) -> Option<CaBackend> {
     let mut read = |name: &str| {
         let path = format!("{path}.conf.{name}");
-        match proto_struct::object(backend.conf.as_ref(), name) {
-            Ok(Some(object)) => source(mesh, object)
+        match proto_struct::get_object(backend.conf.as_ref(), name) {
+            Ok(Some(object)) => parse_data_source(mesh, object)
                 .map_err(|(field, reason)| violations.add(format!("{path}{field}"), reason))
                 .ok(),
             Ok(None) => {
@@ -257,8 +259,8 @@ fn provided(
 }
 
 /// Parses a data source from a `Struct`. On failure, returns the invalid field and the reason.
-fn source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'static str, String)> {
-    let text = |field| proto_struct::text(Some(object), field).map_err(|reason| ("", reason));
+fn parse_data_source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'static str, String)> {
+    let text = |field| proto_struct::get_str(Some(object), field).map_err(|reason| ("", reason));
     let has = |field: &str| object.fields.contains_key(field);
     if has("secret") {
         return match text("secret")? {

@@ -8,16 +8,16 @@ use crate::meta::ResourceKey;
 use crate::violation::Violations;
 
 /// Maximum length of a name, in bytes (resources §1.8).
-pub const MAX_NAME: usize = 253;
+pub const MAX_NAME_BYTES: usize = 253;
 /// Maximum length of a Mesh name, in bytes. Only checked on creation.
-pub const MAX_MESH_NAME: usize = 63;
+pub const MAX_MESH_NAME_BYTES: usize = 63;
 
 /// Length of the hash suffix including its dash, in bytes.
 const HASH_SUFFIX_BYTES: usize = 17;
 /// Kuma's vowel-free alphabet (kds §4.7).
-const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
+const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 
-const INVALID: &str = "invalid characters. A lowercase RFC 1123 subdomain must consist of lower case alphanumeric \
+const INVALID_NAME: &str = "invalid characters. A lowercase RFC 1123 subdomain must consist of lower case alphanumeric \
                        characters, '-' or '.', and must start and end with an alphanumeric character";
 const INVALID_MESH: &str =
     "invalid characters: a mesh name may contain only lowercase letters, digits, '-', '_' and '.'";
@@ -32,13 +32,16 @@ pub fn check(descriptor: &Descriptor, key: &ResourceKey, mode: &Mode, create: bo
     let name = key.name.as_str();
     if name.is_empty() {
         violations.add("name", "cannot be empty");
-    } else if name.len() > MAX_NAME {
-        violations.add("name", format!("must be at most {MAX_NAME} characters"));
+    } else if name.len() > MAX_NAME_BYTES {
+        violations.add(
+            "name",
+            format!("must be at most {MAX_NAME_BYTES} characters"),
+        );
     } else if !is_subdomain(name) {
-        violations.add("name", INVALID);
+        violations.add("name", INVALID_NAME);
     } else if descriptor.name == Mesh::DESCRIPTOR.name && create {
-        if name.len() > MAX_MESH_NAME {
-            let reason = format!("must be at most {MAX_MESH_NAME} characters");
+        if name.len() > MAX_MESH_NAME_BYTES {
+            let reason = format!("must be at most {MAX_MESH_NAME_BYTES} characters");
             violations.add("name", reason);
         }
         if name.contains('.') {
@@ -46,18 +49,21 @@ pub fn check(descriptor: &Descriptor, key: &ResourceKey, mode: &Mode, create: bo
         }
     }
     if let Mode::Zone(zone) = mode
-        && zone.len() + 1 + name.len() >= MAX_NAME
+        && zone.len() + 1 + name.len() >= MAX_NAME_BYTES
     {
         violations.add(
             "name",
-            format!("is too long: {zone}.{name} must be shorter than {MAX_NAME} characters"),
+            format!("is too long: {zone}.{name} must be shorter than {MAX_NAME_BYTES} characters"),
         );
     }
     if descriptor.scope == Scope::Mesh {
         if key.mesh.is_empty() {
             violations.add("mesh", "cannot be empty");
-        } else if key.mesh.len() > MAX_NAME {
-            violations.add("mesh", format!("must be at most {MAX_NAME} characters"));
+        } else if key.mesh.len() > MAX_NAME_BYTES {
+            violations.add(
+                "mesh",
+                format!("must be at most {MAX_NAME_BYTES} characters"),
+            );
         } else if !key.mesh.bytes().all(is_mesh_byte) {
             violations.add("mesh", INVALID_MESH);
         }
@@ -95,7 +101,7 @@ pub fn hashed(mesh: &str, name: &str, extra: &[&str]) -> String {
     }
     let digest: String = format!("{:016x}", hash.0)
         .bytes()
-        .filter_map(|digit| ALPHABET.get(usize::from(digit) % ALPHABET.len()))
+        .filter_map(|digit| HASH_ALPHABET.get(usize::from(digit) % HASH_ALPHABET.len()))
         .map(|byte| char::from(*byte))
         .collect();
     format!("{}-{digest}", truncate(name))
@@ -104,7 +110,7 @@ pub fn hashed(mesh: &str, name: &str, extra: &[&str]) -> String {
 /// Truncates to 236 bytes like Kuma, but at a character boundary, because names on the wire must be
 /// valid UTF-8.
 fn truncate(name: &str) -> &str {
-    let mut end = name.len().min(MAX_NAME - HASH_SUFFIX_BYTES);
+    let mut end = name.len().min(MAX_NAME_BYTES - HASH_SUFFIX_BYTES);
     while !name.is_char_boundary(end) {
         end -= 1;
     }
@@ -228,13 +234,13 @@ mod tests {
 
     #[test]
     fn names_follow_kuma_2_10_rules() {
-        for good in ["a", "edge-gateway", "a.b", "0", "x-1.y-2", &"a".repeat(253)] {
+        for valid in ["a", "edge-gateway", "a.b", "0", "x-1.y-2", &"a".repeat(253)] {
             assert!(
-                invalid_fields(good, "default", &Mode::Global).is_empty(),
-                "{good}"
+                invalid_fields(valid, "default", &Mode::Global).is_empty(),
+                "{valid}"
             );
         }
-        for bad in [
+        for invalid in [
             "",
             "A",
             "a_b",
@@ -248,9 +254,9 @@ mod tests {
             &"a".repeat(254),
         ] {
             assert_eq!(
-                invalid_fields(bad, "default", &Mode::Global),
+                invalid_fields(invalid, "default", &Mode::Global),
                 ["name"],
-                "{bad}"
+                "{invalid}"
             );
         }
         assert!(invalid_fields("a", "my_mesh.1", &Mode::Global).is_empty());

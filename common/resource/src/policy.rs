@@ -122,7 +122,7 @@ pub fn layers_for_destination<'a, K: ConnectionPolicy>(
     candidates: &[Candidate<'a, K>],
     destination: &Tags,
 ) -> Vec<&'a Policy<K>> {
-    layers(candidates.iter().filter_map(|candidate| {
+    sort_by_precedence(candidates.iter().filter_map(|candidate| {
         let rank = first_match(K::destinations(&candidate.policy.spec), destination)?;
         Some((candidate.rank + rank, candidate.policy))
     }))
@@ -194,7 +194,7 @@ pub fn layers_for_outbound<'a, K: ConnectionPolicy>(
     service: &str,
 ) -> Vec<&'a Policy<K>> {
     let destination = Tags::from([(SERVICE.to_owned(), service.to_owned())]);
-    layers(policies.into_iter().filter_map(|policy| {
+    sort_by_precedence(policies.into_iter().filter_map(|policy| {
         let source = best_match(K::sources(&policy.spec), proxy)?;
         let rank = best_match(K::destinations(&policy.spec), &[&destination])?;
         Some((source + rank, policy))
@@ -263,7 +263,7 @@ fn most_specific<'a, K: Kind>(
 }
 
 /// Sorts policies by specificity, then newest first.
-fn layers<'a, K: Kind>(
+fn sort_by_precedence<'a, K: Kind>(
     ranked: impl Iterator<Item = (TagRank, &'a Policy<K>)>,
 ) -> Vec<&'a Policy<K>> {
     let mut ranked: Vec<_> = ranked.collect();

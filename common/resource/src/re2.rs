@@ -51,7 +51,7 @@ pub fn check(pattern: &str) -> Result<(), String> {
         let truncated = truncate(pattern.to_owned(), MAX_ECHOED_BYTES);
         format!("{} in {truncated:?}", error.kind())
     })?;
-    let size = walk(&ast, MAX_REPEAT)?;
+    let size = check_ast(&ast, MAX_REPEAT)?;
     if size > MAX_INSTRUCTIONS {
         return Err("pattern is too large: use smaller repetition counts".to_owned());
     }
@@ -76,7 +76,7 @@ pub fn latin1(text: &str) -> String {
 
 /// Validates the AST and estimates its program size in instructions. `budget` is what remains of
 /// [`MAX_REPEAT`] at this depth.
-fn walk(ast: &Ast, budget: u32) -> Result<u64, String> {
+fn check_ast(ast: &Ast, budget: u32) -> Result<u64, String> {
     match ast {
         Ast::Empty(_) => Ok(0),
         Ast::Flags(flags) => check_flags(&flags.flags).map(|()| 0),
@@ -90,7 +90,7 @@ fn walk(ast: &Ast, budget: u32) -> Result<u64, String> {
         Ast::Repetition(repetition) => check_repetition(repetition, budget),
         Ast::Group(group) => {
             match &group.kind {
-                GroupKind::CaptureName { name, .. } if !name.name.bytes().all(is_word) => {
+                GroupKind::CaptureName { name, .. } if !name.name.bytes().all(is_word_byte) => {
                     return Err(format!(
                         "group name {:?} has characters other than letters, digits and _",
                         name.name
@@ -99,16 +99,16 @@ fn walk(ast: &Ast, budget: u32) -> Result<u64, String> {
                 GroupKind::NonCapturing(flags) => check_flags(flags)?,
                 GroupKind::CaptureName { .. } | GroupKind::CaptureIndex(_) => {}
             }
-            walk(&group.ast, budget).map(|size| size + 2)
+            check_ast(&group.ast, budget).map(|size| size + 2)
         }
         Ast::Alternation(list) => list
             .asts
             .iter()
-            .try_fold(0, |sum, ast| Ok(sum + 1 + walk(ast, budget)?)),
+            .try_fold(0, |sum, ast| Ok(sum + 1 + check_ast(ast, budget)?)),
         Ast::Concat(list) => list
             .asts
             .iter()
-            .try_fold(0, |sum, ast| Ok(sum + walk(ast, budget)?)),
+            .try_fold(0, |sum, ast| Ok(sum + check_ast(ast, budget)?)),
     }
 }
 
@@ -136,7 +136,7 @@ fn check_repetition(repetition: &Repetition, budget: u32) -> Result<u64, String>
             "the product of nested repetition counts must be at most {MAX_REPEAT}"
         ));
     }
-    let size = walk(&repetition.ast, budget)?;
+    let size = check_ast(&repetition.ast, budget)?;
     Ok((size + 1).saturating_mul(u64::from(count.unwrap_or(1).max(1))))
 }
 
@@ -218,6 +218,6 @@ fn is_script(name: &str) -> bool {
             .is_ok()
 }
 
-fn is_word(byte: u8) -> bool {
+fn is_word_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }

@@ -41,9 +41,9 @@ pub enum RedactionMode {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RedactedFields {
     /// Fields that were masked by this pass.
-    pub private: Vec<String>,
+    pub newly_masked: Vec<String>,
     /// Fields that already contained a [`MASK`].
-    pub masks: Vec<String>,
+    pub already_masked: Vec<String>,
 }
 
 /// Finds private data and existing masks in an encoded spec. Only scans kinds that non-admins can
@@ -53,7 +53,7 @@ pub fn scan_spec(kind: &KindEntry, encoded: &[u8]) -> RedactedFields {
         return RedactedFields::default();
     }
     // Validation reports specs that do not decode.
-    spec::fields(kind, encoded)
+    spec::decode_fields(kind, encoded)
         .map(|spec| mask_document(&mut Value::Object(spec)))
         .unwrap_or_default()
 }
@@ -61,7 +61,7 @@ pub fn scan_spec(kind: &KindEntry, encoded: &[u8]) -> RedactedFields {
 /// Masks private data in a resource's document or spec, in Universal or Kubernetes format.
 pub fn mask_document(document: &mut Value) -> RedactedFields {
     let mut redactor = Redactor::default();
-    redactor.document(document, "", false);
+    redactor.redact_document(document, "", false);
     redactor.found
 }
 
@@ -69,11 +69,11 @@ pub fn mask_document(document: &mut Value) -> RedactedFields {
 /// this build does not know the type, only recognizable private keys are masked.
 pub fn mask_envoy_message(type_url: &str, message: &mut Value) -> RedactedFields {
     let mut redactor = Redactor::default();
-    redactor.message(message, find(type_url).as_ref(), false);
+    redactor.redact_message(message, find_descriptor(type_url).as_ref(), false);
     redactor.found
 }
 
-fn find(type_url: &str) -> Option<MessageDescriptor> {
+fn find_descriptor(type_url: &str) -> Option<MessageDescriptor> {
     let name = type_url.rsplit_once('/').map_or(type_url, |(_, name)| name);
     descriptor::envoy().get_message_by_name(name)
 }
@@ -118,44 +118,44 @@ impl Redactor {
 
     /// Redacts part of a resource. `name` is the enclosing field, and `inline` is whether this is
     /// inline data source content.
-    fn document(&mut self, node: &mut Value, name: &str, inline: bool) {
+    fn redact_document(&mut self, node: &mut Value, name: &str, inline: bool) {
         match node {
             Value::Object(fields) => {
                 for (field, value) in fields.iter_mut() {
                     self.descend(field, |redactor| match (field.as_str(), &mut *value) {
                         ("inline" | "inlineString" | "inlineBytes", _) => {
-                            redactor.document(value, field, true);
+                            redactor.redact_document(value, field, true);
                         }
                         // Kuma's newer data sources: `insecureInline: {value: …}`.
                         ("value", Value::String(_)) if name == "insecureInline" => {
-                            redactor.document(value, field, true);
+                            redactor.redact_document(value, field, true);
                         }
                         ("resource", Value::String(text)) if text.contains("@type") => {
-                            redactor.embedded(text, None);
+                            redactor.redact_embedded(text, None);
                         }
                         ("value", Value::String(text)) => {
                             match MODIFICATION_TYPES
                                 .iter()
                                 .find(|(member, _)| *member == name)
                             {
-                                Some((_, message)) => redactor.embedded(text, Some(message)),
-                                None => redactor.text(text, false, MASK),
+                                Some((_, message)) => redactor.redact_embedded(text, Some(message)),
+                                None => redactor.redact_string(text, false, MASK),
                             }
                         }
-                        _ => redactor.document(value, field, false),
+                        _ => redactor.redact_document(value, field, false),
                     });
                 }
             }
             Value::Array(items) => {
                 self.for_each_item(items, |redactor, item| {
-                    redactor.document(item, name, inline)
+                    redactor.redact_document(item, name, inline)
                 });
             }
             Value::String(text) => {
                 let base64 = matches!(name, "inline" | "inlineBytes");
                 let mask = if base64 { MASK_BASE64 } else { MASK };
                 let secret = inline && !is_public(text, base64);
-                self.text(text, secret, mask);
+                self.redact_string(text, secret, mask);
             }
             _ => {}
         }
@@ -163,36 +163,44 @@ impl Redactor {
 
     /// Redacts an Envoy message that is embedded as text. The text keeps its formatting unless
     /// something in it is masked.
-    fn embedded(&mut self, text: &mut String, message: Option<&str>) {
-        let count_before = self.found.private.len();
+    fn redact_embedded(&mut self, text: &mut String, message: Option<&str>) {
+        let count_before = self.found.newly_masked.len();
         let path = self.path.clone();
-        let masked = envoy::json(text).ok().and_then(|mut json| {
-            let message = message.and_then(find);
-            self.message(&mut json, message.as_ref(), false);
+        let masked = envoy::parse_to_json(text).ok().and_then(|mut json| {
+            let message = message.and_then(find_descriptor);
+            self.redact_message(&mut json, message.as_ref(), false);
             yaml::to_text(&json).ok()
         });
         match masked {
-            Some(masked) if self.found.private.len() > count_before => *text = masked,
+            Some(masked) if self.found.newly_masked.len() > count_before => *text = masked,
             // A YAML comment can also contain a key.
-            Some(_) => self.text(text, false, MASK),
+            Some(_) => self.redact_string(text, false, MASK),
             // The text does not parse, so it could contain anything.
-            None => self.text(text, true, MASK),
+            None => self.redact_string(text, true, MASK),
         }
         // Paths inside the embedded text are not meaningful to the user, so report the enclosing
         // field.
-        let masked_count = self.found.private.drain(count_before..).count();
+        let masked_count = self.found.newly_masked.drain(count_before..).count();
         if masked_count > 0 {
-            self.found.private.push(path);
+            self.found.newly_masked.push(path);
         }
     }
 
     /// Redacts all or part of an Envoy message. `secret` is true below a field that Envoy marks as
     /// sensitive.
-    fn message(&mut self, node: &mut Value, parent: Option<&MessageDescriptor>, secret: bool) {
+    fn redact_message(
+        &mut self,
+        node: &mut Value,
+        parent: Option<&MessageDescriptor>,
+        secret: bool,
+    ) {
         match node {
             Value::Object(fields) => {
                 // An `Any` is described by its `@type`.
-                let inner = fields.get("@type").and_then(Value::as_str).and_then(find);
+                let inner = fields
+                    .get("@type")
+                    .and_then(Value::as_str)
+                    .and_then(find_descriptor);
                 let parent = inner.as_ref().or(parent);
                 for (name, value) in fields.iter_mut() {
                     let field = parent.and_then(|parent| {
@@ -214,41 +222,47 @@ impl Redactor {
                         && (secret || field.as_ref().is_some_and(sensitive::is_sensitive));
                     let kind = field.map(|field| field.kind());
                     self.descend(name, |redactor| {
-                        redactor.field(value, kind.as_ref(), secret)
+                        redactor.redact_field(value, kind.as_ref(), secret)
                     });
                 }
             }
             Value::Array(items) => {
                 self.for_each_item(items, |redactor, item| {
-                    redactor.message(item, parent, secret)
+                    redactor.redact_message(item, parent, secret)
                 });
             }
-            Value::String(text) => self.text(text, secret, MASK),
+            Value::String(text) => self.redact_string(text, secret, MASK),
             _ => {}
         }
     }
 
-    fn field(&mut self, value: &mut Value, kind: Option<&Kind>, secret: bool) {
+    fn redact_field(&mut self, value: &mut Value, kind: Option<&Kind>, secret: bool) {
         match (kind, value) {
             (Some(Kind::Message(entry)), Value::Object(entries)) if entry.is_map_entry() => {
                 let kind = entry.map_entry_value_field().kind();
                 for (key, value) in entries.iter_mut() {
-                    self.descend(key, |redactor| redactor.field(value, Some(&kind), secret));
+                    self.descend(key, |redactor| {
+                        redactor.redact_field(value, Some(&kind), secret)
+                    });
                 }
             }
-            (Some(Kind::Message(parent)), value) => self.message(value, Some(parent), secret),
-            (Some(Kind::Bytes), Value::String(text)) => self.text(text, secret, MASK_BASE64),
-            (_, value) => self.message(value, None, secret),
+            (Some(Kind::Message(parent)), value) => {
+                self.redact_message(value, Some(parent), secret)
+            }
+            (Some(Kind::Bytes), Value::String(text)) => {
+                self.redact_string(text, secret, MASK_BASE64)
+            }
+            (_, value) => self.redact_message(value, None, secret),
         }
     }
 
     /// Masks a string at the current path if it is `secret` or contains a private key.
-    fn text(&mut self, text: &mut String, secret: bool, mask: &str) {
+    fn redact_string(&mut self, text: &mut String, secret: bool, mask: &str) {
         if text == MASK || text == MASK_BASE64 {
-            self.found.masks.push(self.path.clone());
+            self.found.already_masked.push(self.path.clone());
         } else if !text.is_empty() && (secret || is_private_key(text)) {
             mask.clone_into(text);
-            self.found.private.push(self.path.clone());
+            self.found.newly_masked.push(self.path.clone());
         }
     }
 }

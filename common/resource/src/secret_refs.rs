@@ -103,7 +103,7 @@ pub fn referenced_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretC
 fn ca_secrets(mesh: &str, spec: &[u8]) -> Vec<String> {
     let spec: kuma::Mesh = decode(spec);
     let backends = spec.mtls.iter().flat_map(|mtls| &mtls.backends);
-    let secrets = backends.flat_map(|backend| mesh_ca::secrets(mesh, backend));
+    let secrets = backends.flat_map(|backend| mesh_ca::referenced_secrets(mesh, backend));
     secrets.map(|key| key.name).collect()
 }
 

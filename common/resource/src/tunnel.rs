@@ -41,7 +41,7 @@ impl TunnelRole {
             });
         }
         let port = label_value(labels, label::TUNNEL_PORT)?.parse().ok();
-        port.filter(|port| is_port(*port))
+        port.filter(|port| is_valid_tunnel_port(*port))
             .map(|port| Self::Acceptor { port })
     }
 }
@@ -60,14 +60,14 @@ pub fn key_label(hash: &str) -> String {
 /// Extracts the SHA-256 from a [`label::TUNNEL_KEY`] value, in the standard base64 that Envoy
 /// compares. Returns `None` if the value is malformed.
 pub fn key_hash(label: &str) -> Option<String> {
-    const LENGTH: usize = 43;
+    const HASH_LENGTH: usize = 43;
     let hash = label.strip_prefix(HASH_PREFIX)?;
     let is_base64url = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-    let valid = hash.len() == LENGTH && hash.bytes().all(is_base64url);
+    let valid = hash.len() == HASH_LENGTH && hash.bytes().all(is_base64url);
     valid.then(|| hash.replace('-', "+").replace('_', "/") + "=")
 }
 
-fn is_port(port: u32) -> bool {
+fn is_valid_tunnel_port(port: u32) -> bool {
     (1..=u32::from(u16::MAX) - MAX_INITIATORS).contains(&port)
 }
 
@@ -100,7 +100,7 @@ pub(crate) fn check(
         return errors;
     }
     let [tunnel_port, target] = labels.map(|label| label_value(user_labels, label));
-    if tunnel_port.is_some_and(|port| !port.parse().is_ok_and(is_port)) {
+    if tunnel_port.is_some_and(|port| !port.parse().is_ok_and(is_valid_tunnel_port)) {
         add(
             label::TUNNEL_PORT,
             "must be a port from 1 to 65436, because the next 99 ports are reserved for tunnel initiators",
@@ -210,8 +210,8 @@ mod tests {
         let hash = "-C_WFuzY5bzXV_8BZhmXLDVh4ybkCx6HWmp_jLY3fWs";
         let read = key_hash(&key_label(hash)).unwrap();
         assert_eq!(read, "+C/WFuzY5bzXV/8BZhmXLDVh4ybkCx6HWmp/jLY3fWs=");
-        for bad in [hash, "sha256.", "sha256.a+b", ""] {
-            assert_eq!(key_hash(bad), None, "{bad}");
+        for invalid in [hash, "sha256.", "sha256.a+b", ""] {
+            assert_eq!(key_hash(invalid), None, "{invalid}");
         }
     }
 }

@@ -7,12 +7,13 @@ mod tags;
 
 pub(crate) use host::{
     address_error, advertised_address_error, check_admin_port, check_optional_address,
-    hostname_error, is_host, is_host_port, is_ip, is_local, is_lower_dns_name, is_url_path,
-    require_address, split_host_port, url_with_port_error,
+    hostname_error, is_host, is_host_port, is_ip, is_lower_dns_name, is_url_path,
+    overlaps_admin_address, require_address, split_host_port, url_with_port_error,
 };
 pub(crate) use scalar::{
-    envoy_duration, envoy_header, is_header_name, is_simple_duration, is_zero, percentage, port,
-    port_in_range, positive_duration, required_duration, simple_duration,
+    check_envoy_duration, check_envoy_header, check_percentage, check_port,
+    check_positive_duration, check_required_duration, is_header_name, is_simple_duration, is_zero,
+    parse_simple_duration, port_in_range,
 };
 pub(crate) use tags::{
     TagRules, check_connection, check_connection_any_tags, check_each_selector, check_protocol,

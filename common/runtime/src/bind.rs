@@ -7,19 +7,19 @@ use tokio::net::TcpListener;
 
 /// Failure to bind a listening socket.
 #[derive(Debug, thiserror::Error)]
-#[error("failed to listen on {address} (port {port}) for {what}: {reason}; {advice}", port = .address.port())]
+#[error("failed to listen on {address} (port {port}) for {purpose}: {reason}; {advice}", port = .address.port())]
 pub struct BindError {
     /// The requested address.
     pub address: SocketAddr,
     /// Purpose of the port, such as `the REST API`.
-    pub what: &'static str,
+    pub purpose: &'static str,
     reason: String,
     advice: String,
     #[source]
     source: io::Error,
 }
 
-/// Listens on `address`. Errors name the port's purpose (`what`) and the `flag` that changes it.
+/// Listens on `address`. Errors name the port's `purpose` and the `flag` that changes it.
 ///
 /// `SO_REUSEPORT` is never set, because two processes would then silently share the port's
 /// connections.
@@ -28,7 +28,7 @@ pub struct BindError {
 /// Fails if the port is in use, the address is not local, or the OS rejects the bind.
 pub async fn bind(
     address: SocketAddr,
-    what: &'static str,
+    purpose: &'static str,
     flag: &'static str,
 ) -> Result<TcpListener, BindError> {
     TcpListener::bind(address).await.map_err(|source| {
@@ -49,7 +49,7 @@ pub async fn bind(
         };
         BindError {
             address,
-            what,
+            purpose,
             reason,
             advice,
             source,

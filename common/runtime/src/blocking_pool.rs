@@ -46,7 +46,7 @@ where
 /// A concurrency limit with a queue that is bounded in bytes.
 struct Pool {
     permits: Arc<Semaphore>,
-    bytes: Arc<AtomicUsize>,
+    queued_bytes: Arc<AtomicUsize>,
     max_bytes: usize,
 }
 
@@ -54,7 +54,7 @@ impl Pool {
     fn new(permits: usize, max_bytes: usize) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(permits)),
-            bytes: Arc::default(),
+            queued_bytes: Arc::default(),
             max_bytes,
         }
     }
@@ -70,7 +70,7 @@ impl Pool {
         let reservation = self.reserve(size).ok_or(Overloaded)?;
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         let task = tokio::task::spawn_blocking(move || {
-            let _held = (reservation, permit);
+            let _guards = (reservation, permit);
             work()
         });
         match task.await {
@@ -83,10 +83,10 @@ impl Pool {
 
     fn reserve(&self, size: usize) -> Option<Reservation> {
         let reservation = Reservation {
-            bytes: Arc::clone(&self.bytes),
+            queued_bytes: Arc::clone(&self.queued_bytes),
             size,
         };
-        let before = self.bytes.fetch_add(size, Ordering::Relaxed);
+        let before = self.queued_bytes.fetch_add(size, Ordering::Relaxed);
         // On overflow, dropping the reservation releases the bytes again.
         (before.saturating_add(size) <= self.max_bytes).then_some(reservation)
     }
@@ -94,13 +94,13 @@ impl Pool {
 
 /// Bytes counted against the queue limit until this is dropped.
 struct Reservation {
-    bytes: Arc<AtomicUsize>,
+    queued_bytes: Arc<AtomicUsize>,
     size: usize,
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.bytes.fetch_sub(self.size, Ordering::Relaxed);
+        self.queued_bytes.fetch_sub(self.size, Ordering::Relaxed);
     }
 }
 
@@ -151,6 +151,6 @@ mod tests {
         assert_eq!(pool.run(size, || 3).await, Err(Overloaded));
         release.send(()).unwrap();
         assert_eq!(second.await, Ok(2));
-        assert_eq!(pool.bytes.load(Ordering::Relaxed), 0);
+        assert_eq!(pool.queued_bytes.load(Ordering::Relaxed), 0);
     }
 }

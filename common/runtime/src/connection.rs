@@ -63,11 +63,11 @@ pub(crate) async fn serve<S>(
             .keep_alive_interval(options.keepalive_interval)
             .keep_alive_timeout(options.keepalive_timeout)
             .max_concurrent_streams(options.max_streams)
-            .initial_stream_window_size(options.windows.0)
-            .initial_connection_window_size(options.windows.1);
+            .initial_stream_window_size(options.window_sizes.0)
+            .initial_connection_window_size(options.window_sizes.1);
         let connection = pin!(builder.serve_connection(io, service));
-        let finish = http2::Connection::graceful_shutdown;
-        run(connection, finish, &permit, stop, options).await
+        let start_shutdown = http2::Connection::graceful_shutdown;
+        run(connection, start_shutdown, &permit, stop, options).await
     } else {
         let mut builder = http1::Builder::new();
         builder
@@ -75,18 +75,18 @@ pub(crate) async fn serve<S>(
             .max_buf_size(MAX_HEAD_BYTES)
             .header_read_timeout(options.header_read_timeout);
         let connection = pin!(builder.serve_connection(io, service));
-        let finish = http1::Connection::graceful_shutdown;
-        run(connection, finish, &permit, stop, options).await
+        let start_shutdown = http1::Connection::graceful_shutdown;
+        run(connection, start_shutdown, &permit, stop, options).await
     };
     if let Err(error) = outcome {
         tracing::debug!(server = options.name, %remote, %error, "connection closed with error");
     }
 }
 
-/// Drives a connection until it closes. `finish` starts its graceful shutdown.
+/// Drives a connection until it closes. `start_shutdown` starts its graceful shutdown.
 async fn run<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
-    finish: impl Fn(Pin<&mut C>),
+    start_shutdown: impl Fn(Pin<&mut C>),
     permit: &PreauthPermit,
     stop: &CancellationToken,
     options: &ServeOptions,
@@ -94,7 +94,7 @@ async fn run<C: Future<Output = hyper::Result<()>>>(
     let reason = tokio::select! {
         outcome = connection.as_mut() => return outcome,
         () = stop.cancelled() => {
-            finish(connection.as_mut());
+            start_shutdown(connection.as_mut());
             return connection.await;
         }
         reason = permit.evicted(options.authn_timeout) => reason,
@@ -102,7 +102,7 @@ async fn run<C: Future<Output = hyper::Result<()>>>(
     if reason == EvictionReason::Evicted {
         return Ok(());
     }
-    finish(connection.as_mut());
+    start_shutdown(connection.as_mut());
     tokio::select! {
         outcome = connection => outcome,
         // The drain timed out, or the permit was evicted in the meantime.

@@ -15,7 +15,7 @@ pub struct DurationArg(pub Duration);
 )]
 pub struct DurationArgError(String);
 
-/// `ms` comes before `m` so that it matches first.
+/// Units with their length in milliseconds. `ms` comes before `m` so that it matches first.
 const UNITS: [(&str, u64); 5] = [
     ("ms", 1),
     ("s", 1_000),

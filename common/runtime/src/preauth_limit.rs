@@ -39,7 +39,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    next: u64,
+    next_id: u64,
     total: usize,
     /// Permits that were evicted but not yet released. They hold file descriptors and memory until
     /// their tasks run, which takes longer on a busy host.
@@ -50,7 +50,7 @@ struct State {
 
 #[derive(Debug)]
 struct PermitEntry {
-    since: Instant,
+    acquired_at: Instant,
     evicted: CancellationToken,
 }
 
@@ -109,7 +109,7 @@ impl PreauthLimiter {
         }
         let (_, permits) = state.busiest()?;
         let (_, oldest) = permits.first_key_value()?;
-        let due = oldest.since + EVICTION_GRACE_PERIOD;
+        let due = oldest.acquired_at + EVICTION_GRACE_PERIOD;
         (permits.len() < 2 && Instant::now() < due).then_some(due)
     }
 
@@ -122,13 +122,13 @@ impl PreauthLimiter {
             let victim = state.eviction_victim(address)?;
             state.evict_oldest(victim);
         }
-        let id = state.next;
+        let id = state.next_id;
         let evicted = CancellationToken::new();
         let entry = PermitEntry {
-            since: Instant::now(),
+            acquired_at: Instant::now(),
             evicted: evicted.clone(),
         };
-        state.next += 1;
+        state.next_id += 1;
         state.total += 1;
         let permits = state.by_address.entry(address).or_default();
         permits.insert(id, entry);
@@ -169,7 +169,7 @@ impl State {
         let (source, permits) =
             same_source.map_or((busiest, permits), |same_source| (address, same_source));
         let (_, oldest) = permits.first_key_value()?;
-        (oldest.since.elapsed() >= EVICTION_GRACE_PERIOD).then_some(source)
+        (oldest.acquired_at.elapsed() >= EVICTION_GRACE_PERIOD).then_some(source)
     }
 
     /// Evicts the oldest permit of a source IP.

@@ -1,4 +1,4 @@
-//! Readiness gates. A process is ready when no registered blocker is active.
+//! Process readiness. A process is ready when none of its registered blockers is active.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-type Key = (String, u64);
+type BlockerKey = (String, u64);
 
 struct Inner {
     blockers: Mutex<Blockers>,
@@ -16,7 +16,7 @@ struct Inner {
 
 #[derive(Default)]
 struct Blockers {
-    active: BTreeMap<Key, String>,
+    active: BTreeMap<BlockerKey, String>,
     next_id: u64,
 }
 
@@ -24,10 +24,10 @@ struct Blockers {
 #[derive(Clone)]
 pub struct Readiness(Arc<Inner>);
 
-/// A readiness gate. Only [`clear`](Self::clear) deactivates it. Dropping does not, because its
-/// owner may have failed.
+/// Keeps the process from being ready while it is active. Only [`clear`](Self::clear) deactivates
+/// it. Dropping does not, because its owner may have failed.
 pub struct Blocker {
-    key: Key,
+    key: BlockerKey,
     inner: Arc<Inner>,
 }
 
@@ -92,12 +92,12 @@ impl Blocker {
     /// Deactivates the blocker.
     pub fn clear(&self) {
         self.inner
-            .change(|active| active.remove(&self.key).is_some());
+            .update(|active| active.remove(&self.key).is_some());
     }
 
     /// Activates the blocker with `reason`.
     pub fn block(&self, reason: &str) {
-        self.inner.change(|active| {
+        self.inner.update(|active| {
             active.insert(self.key.clone(), reason.to_owned());
             true
         });
@@ -110,7 +110,8 @@ impl Inner {
         self.blockers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, change: impl FnOnce(&mut BTreeMap<Key, String>) -> bool) {
+    /// Applies `change`, which returns whether it modified the map, and publishes the result.
+    fn update(&self, change: impl FnOnce(&mut BTreeMap<BlockerKey, String>) -> bool) {
         let mut blockers = self.lock();
         if change(&mut blockers.active) {
             let blocked = !blockers.active.is_empty();

@@ -57,7 +57,7 @@ pub struct ServeOptions {
     /// Maximum number of concurrent HTTP/2 streams per connection.
     pub max_streams: u32,
     /// Initial HTTP/2 flow control windows in bytes: per stream and per connection.
-    pub windows: (u32, u32),
+    pub window_sizes: (u32, u32),
     /// Maximum number of concurrent connections. Further clients wait in the listen backlog.
     pub max_connections: usize,
     /// Maximum number of concurrent unauthenticated connections (see
@@ -66,7 +66,7 @@ pub struct ServeOptions {
     /// Maximum lifetime of an unauthenticated connection.
     pub authn_timeout: Duration,
     /// How long in-flight requests may run after shutdown begins before they are aborted.
-    pub drain: Duration,
+    pub drain_timeout: Duration,
 }
 
 impl ServeOptions {
@@ -85,11 +85,11 @@ impl ServeOptions {
             keepalive_interval: Duration::from_secs(15),
             keepalive_timeout: Duration::from_secs(15),
             max_streams: 100,
-            windows: (256 << 10, 1 << 20),
+            window_sizes: (256 << 10, 1 << 20),
             max_connections: fd_limit::max_connections(),
             max_unauthenticated: fd_limit::max_unauthenticated(),
             authn_timeout: Duration::from_secs(30),
-            drain: Duration::from_secs(5),
+            drain_timeout: Duration::from_secs(5),
         }
     }
 
@@ -98,7 +98,7 @@ impl ServeOptions {
     pub fn for_peers(name: &'static str) -> Self {
         Self {
             max_streams: 1000,
-            windows: (2 << 20, 16 << 20),
+            window_sizes: (2 << 20, 16 << 20),
             ..Self::new(name)
         }
     }
@@ -116,7 +116,7 @@ impl ServeOptions {
 }
 
 /// Serves `router` over TLS until `stop` is canceled and all connections have closed or
-/// `options.drain` has elapsed.
+/// `options.drain_timeout` has elapsed.
 ///
 /// Both HTTP versions work with and without ALPN, because an Envoy without ALPN settings uses
 /// HTTP/2 with prior knowledge. Dropping the future closes all connections immediately.
@@ -268,11 +268,11 @@ where
                     );
                 }
             }
-            Err(error) => accept_failed(&error, stop, options).await,
+            Err(error) => handle_accept_error(&error, stop, options).await,
         }
     }
     drop(listener);
-    let drained = tokio::time::timeout(options.drain, async {
+    let drained = tokio::time::timeout(options.drain_timeout, async {
         while connections.join_next().await.is_some() {}
     });
     if drained.await.is_err() {
@@ -297,7 +297,7 @@ async fn accept(
 
 /// Ignores errors caused by a disconnected client. Backs off on others, such as file descriptor
 /// exhaustion, to avoid a busy loop.
-async fn accept_failed(error: &io::Error, stop: &CancellationToken, options: &ServeOptions) {
+async fn handle_accept_error(error: &io::Error, stop: &CancellationToken, options: &ServeOptions) {
     if matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted

@@ -74,7 +74,7 @@ struct Running {
 }
 
 /// Removes a task from the running set when it finishes or is aborted.
-struct Entry {
+struct RunningGuard {
     id: u64,
     running: Arc<Mutex<Running>>,
 }
@@ -111,7 +111,7 @@ impl Tasks {
             running.tasks.insert(id, (name.clone(), None));
             id
         };
-        let entry = Entry {
+        let guard = RunningGuard {
             id,
             running: Arc::clone(&self.running),
         };
@@ -119,7 +119,7 @@ impl Tasks {
         // Boxed because server futures are large.
         let future = Box::pin(AssertUnwindSafe(future).catch_unwind());
         let handle = self.tracker.spawn(async move {
-            let _entry = entry;
+            let _guard = guard;
             let stopping = shutdown.token();
             let outcome = match rule.on_cancel {
                 OnCancel::Wait => future.await,
@@ -192,7 +192,7 @@ impl Tasks {
     }
 }
 
-impl Drop for Entry {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
         lock(&self.running).tasks.remove(&self.id);
     }

@@ -13,7 +13,7 @@ use torii_resource::{Resource, Revision};
 
 use crate::disk::encryption::StoreKeys;
 use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
-use crate::raft::snapshot::framing::{invalid, read_part, write_part};
+use crate::raft::snapshot::framing::{invalid_data, read_value, write_value};
 use crate::state::View;
 use crate::state::digest::Digest;
 
@@ -81,7 +81,7 @@ impl Backup {
     /// required key is missing.
     pub fn read(input: impl Read, keys: Option<&StoreKeys>) -> io::Result<Self> {
         Self::read_and_verify(input, keys).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => invalid(
+            io::ErrorKind::UnexpectedEof => invalid_data(
                 "the backup is truncated because it was not fully written or copied. Copy it again or use another backup",
             ),
             _ => error,
@@ -93,11 +93,11 @@ impl Backup {
         let mut magic = [0; 8];
         input.read_exact(&mut magic)?;
         if &magic != MAGIC {
-            return Err(invalid(
+            return Err(invalid_data(
                 "the file is not a backup, or its format is not supported by this version",
             ));
         }
-        let header: Header = read_part(&mut input)?;
+        let header: Header = read_value(&mut input)?;
         let resources = match (header.encrypted, keys) {
             (false, _) => read_resources(&mut input, header.resources)?,
             (true, Some(keys)) => read_resources(
@@ -114,7 +114,7 @@ impl Backup {
         let mut expected = [0; 32];
         input.inner.read_exact(&mut expected)?;
         if digest.as_bytes() != &expected || input.inner.read(&mut [0])? != 0 {
-            return Err(invalid("the backup is corrupt"));
+            return Err(invalid_data("the backup is corrupt"));
         }
         Ok(Self { header, resources })
     }
@@ -133,7 +133,7 @@ pub fn write<'a>(
 ) -> io::Result<()> {
     let mut output = Hashing::new(output);
     output.write_all(MAGIC)?;
-    write_part(&mut output, header)?;
+    write_value(&mut output, header)?;
     match keys {
         None => write_resources(&mut output, resources).map(drop)?,
         Some(keys) => {
@@ -155,7 +155,7 @@ fn write_resources<'a, W: Write>(
 ) -> io::Result<W> {
     let mut frame = FrameEncoder::new(output);
     for resource in resources {
-        write_part(&mut frame, resource)?;
+        write_value(&mut frame, resource)?;
     }
     frame.finish().map_err(io::Error::other)
 }
@@ -166,11 +166,11 @@ fn read_resources(input: impl Read, count: u64) -> io::Result<Vec<Resource>> {
     let mut frame = FrameDecoder::new(input);
     let mut resources = Vec::new();
     for _ in 0..count {
-        resources.push(read_part(&mut frame)?);
+        resources.push(read_value(&mut frame)?);
     }
     match frame.read(&mut [0])? {
         0 => Ok(resources),
-        _ => Err(invalid(
+        _ => Err(invalid_data(
             "the backup contains more resources than its header declares",
         )),
     }
@@ -268,9 +268,9 @@ mod tests {
     fn read_detects_any_altered_or_missing_byte() {
         let (bytes, _) = backup(3);
         for offset in 0..bytes.len() {
-            let mut bad = bytes.clone();
-            bad[offset] ^= 1;
-            assert!(Backup::read(&*bad, None).is_err(), "byte {offset}");
+            let mut corrupted = bytes.clone();
+            corrupted[offset] ^= 1;
+            assert!(Backup::read(&*corrupted, None).is_err(), "byte {offset}");
             let error = Backup::read(&bytes[..offset], None)
                 .unwrap_err()
                 .to_string();
@@ -285,7 +285,7 @@ mod tests {
         let keys = StoreKeys::generate();
         let mut bytes = Vec::new();
         backup.write(&mut bytes, Some(&keys)).unwrap();
-        assert!(!bytes.windows(7).any(|part| part == b"private"));
+        assert!(!bytes.windows(7).any(|window| window == b"private"));
         let decrypted = Backup::read(&*bytes, Some(&keys)).unwrap();
         assert_eq!(decrypted.resources, backup.resources);
         let missing = Backup::read(&*bytes, None).unwrap_err().to_string();

@@ -9,8 +9,8 @@ use crate::disk::encryption::StoreKeys;
 /// Identity, data directory and limits of one store node.
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
-    /// Raft node ID. Normally [`node_id`] of the node's name.
-    pub node: u64,
+    /// Raft node ID. Normally [`node_id()`] of the node's name.
+    pub node_id: u64,
     /// Name of this node.
     pub name: String,
     /// Peer address of this node, `host:port`; empty for a single node.
@@ -29,16 +29,16 @@ pub struct StoreConfig {
     /// first start.
     pub keys: Option<StoreKeys>,
     /// Number of batches retained for lagging watchers and historical reads. At least 1.
-    pub ring: usize,
+    pub history_max_batches: usize,
     /// Approximate limit on the resource bytes in retained batches.
-    pub ring_bytes: usize,
+    pub history_max_bytes: usize,
     /// Maximum age of a retained batch, relative to the newest batch. `None` means no limit.
-    pub ring_age: Option<Duration>,
+    pub history_max_age: Option<Duration>,
     /// Number of log entries between snapshots.
-    pub snapshot_every: u64,
+    pub snapshot_interval_entries: u64,
     /// Number of log entries retained before a snapshot, so that slightly lagging followers can
     /// catch up from the log.
-    pub snapshot_keep: u64,
+    pub snapshot_retained_entries: u64,
     /// Size of one snapshot chunk on the wire, in bytes.
     pub snapshot_chunk_bytes: u64,
     /// Maximum number of commands in one log entry; at least 1. Commands that arrive while an entry
@@ -60,18 +60,18 @@ impl StoreConfig {
     /// Configures a single node, which is durable and watchable but not replicated.
     pub fn single(name: &str, data_dir: impl Into<PathBuf>) -> Self {
         Self {
-            node: node_id(name),
+            node_id: node_id(name),
             name: name.to_owned(),
             address: String::new(),
             peers: Vec::new(),
             join: false,
             data_dir: data_dir.into(),
             keys: None,
-            ring: 4096,
-            ring_bytes: 64 << 20,
-            ring_age: None,
-            snapshot_every: 5_000,
-            snapshot_keep: 1_000,
+            history_max_batches: 4096,
+            history_max_bytes: 64 << 20,
+            history_max_age: None,
+            snapshot_interval_entries: 5_000,
+            snapshot_retained_entries: 1_000,
             snapshot_chunk_bytes: 1 << 20,
             max_commands_per_entry: 512,
             reserve_bytes: 64 << 20,
@@ -83,25 +83,25 @@ impl StoreConfig {
 
     /// Configures one node of a cluster. `members` lists all nodes, including this one.
     pub fn replicated(
-        this: &Member,
+        local: &Member,
         members: Vec<Member>,
         data_dir: impl Into<PathBuf>,
         keys: StoreKeys,
     ) -> Self {
         Self {
             keys: Some(keys),
-            node: this.id,
-            address: this.address.clone(),
+            node_id: local.id,
+            address: local.address.clone(),
             peers: members,
-            ..Self::single(&this.name, data_dir)
+            ..Self::single(&local.name, data_dir)
         }
     }
 
     /// Returns the initial members: the peers, or just this node.
-    pub(crate) fn members(&self) -> Vec<Member> {
+    pub(crate) fn initial_members(&self) -> Vec<Member> {
         if self.peers.is_empty() {
             vec![Member {
-                id: self.node,
+                id: self.node_id,
                 name: self.name.clone(),
                 address: self.address.clone(),
             }]
@@ -111,7 +111,7 @@ impl StoreConfig {
     }
 
     pub(crate) fn is_single(&self) -> bool {
-        !self.join && self.peers.iter().all(|peer| peer.id == self.node)
+        !self.join && self.peers.iter().all(|peer| peer.id == self.node_id)
     }
 }
 

@@ -72,19 +72,19 @@ impl StoreEnv for OsEnv {
 #[derive(Clone, Debug)]
 pub(crate) struct DiskReserve {
     env: Arc<dyn StoreEnv>,
-    bytes: u64,
+    reserved_bytes: u64,
     /// Node name, for error messages.
-    node: String,
+    node_name: String,
     /// Whether the last check found the disk full, so that only transitions are logged.
     full: Arc<AtomicBool>,
 }
 
 impl DiskReserve {
-    pub(crate) fn new(env: Arc<dyn StoreEnv>, bytes: u64, node: String) -> Self {
+    pub(crate) fn new(env: Arc<dyn StoreEnv>, reserved_bytes: u64, node_name: String) -> Self {
         Self {
             env,
-            bytes,
-            node,
+            reserved_bytes,
+            node_name,
             full: Arc::default(),
         }
     }
@@ -95,13 +95,13 @@ impl DiskReserve {
     /// Returns a user-facing message if the disk is full.
     pub(crate) fn check(&self) -> Result<(), String> {
         let free = self.env.free_bytes().unwrap_or(u64::MAX);
-        let full = free < self.bytes;
+        let full = free < self.reserved_bytes;
         if self.full.swap(full, Ordering::Relaxed) != full {
             metrics::set_disk_full(full);
             if full {
                 tracing::error!(
                     free,
-                    reserve = self.bytes,
+                    reserve = self.reserved_bytes,
                     "the disk is full; rejecting writes until space is freed"
                 );
             } else {
@@ -111,9 +111,9 @@ impl DiskReserve {
         if full {
             return Err(format!(
                 "the disk is full on node {}: {} MiB free, {} MiB reserved; free some space on that node",
-                self.node,
+                self.node_name,
                 free >> 20,
-                self.bytes >> 20
+                self.reserved_bytes >> 20
             ));
         }
         Ok(())

@@ -63,7 +63,7 @@ pub struct Store {
 }
 
 pub(crate) struct Inner {
-    node: u64,
+    local_id: u64,
     request_timeout: Duration,
     raft: Raft,
     watch_hub: WatchHub,
@@ -85,13 +85,13 @@ pub(crate) struct Inner {
     /// Held during membership changes and key rotation.
     reconfig_lock: tokio::sync::Mutex<()>,
     pending_rotation: key_rotation::PendingKeyRotation,
-    reader: LogReader,
+    log_reader: LogReader,
 }
 
 impl fmt::Debug for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Store")
-            .field("node", &self.inner.node)
+            .field("node", &self.inner.local_id)
             .finish_non_exhaustive()
     }
 }
@@ -114,6 +114,8 @@ impl Store {
         Self::open_with_env(config, transport, Arc::new(OsEnv { data_dir })).await
     }
 
+    /// Opens the store in the given environment.
+    ///
     /// Returns a boxed future because the body of an `async fn` is compiled again in every crate
     /// that awaits it, and this one includes all of Raft.
     pub(crate) fn open_with_env(
@@ -132,11 +134,11 @@ impl Store {
         let opened = open::open(&config, transport, &env).await?;
         let lost_leader = watch::Sender::new(None);
         let (members, stop_reason) =
-            status::spawn_watcher(&opened, lost_leader.subscribe(), config.node);
+            status::spawn_watcher(&opened, lost_leader.subscribe(), config.node_id);
         let OpenedStore {
             raft,
             stop_tx,
-            supervisor: lifelong,
+            supervisor,
             watch_hub,
             applied,
             peers,
@@ -144,13 +146,13 @@ impl Store {
             keys,
             peer_acks,
             snapshots,
-            is_only_voter: alone,
+            is_only_voter,
             timeouts,
-            reader,
+            log_reader: reader,
         } = opened;
-        let phase = StartupPhaseHandle::new(alone);
+        let phase = StartupPhaseHandle::new(is_only_voter);
         let rollback_check = RollbackCheck {
-            this: config.node,
+            local_id: config.node_id,
             raft: raft.clone(),
             log: reader.clone(),
             peers: Arc::clone(&peers),
@@ -162,15 +164,15 @@ impl Store {
             contacts: config.peers.clone(),
         };
         let elections = Elections {
-            this: config.node,
+            local_id: config.node_id,
             raft: raft.clone(),
             log: reader.clone(),
             peers: Arc::clone(&peers),
             lost_leader,
             timeouts,
         };
-        lifelong.spawn("store-elections", async move {
-            if !alone {
+        supervisor.spawn("store-elections", async move {
+            if !is_only_voter {
                 rollback_check.run().await;
             }
             elections.run().await;
@@ -184,11 +186,11 @@ impl Store {
             interval: config.consistency_check_interval,
             inconsistent: inconsistent.clone(),
         };
-        lifelong.spawn("store-comparison", consistency_check.run());
+        supervisor.spawn("store-consistency-check", consistency_check.run());
         let reserve = DiskReserve::new(env, config.reserve_bytes, config.name.clone());
-        let batcher = ProposalBatcher::start(raft.clone(), reserve.clone(), &config, &lifelong);
+        let batcher = ProposalBatcher::start(raft.clone(), reserve.clone(), &config, &supervisor);
         let inner = Inner {
-            node: config.node,
+            local_id: config.node_id,
             request_timeout: config.request_timeout,
             raft,
             watch_hub,
@@ -209,11 +211,11 @@ impl Store {
             snapshot_receiver: Arc::new(SnapshotReceiver::new(snapshots)),
             reconfig_lock: tokio::sync::Mutex::new(()),
             pending_rotation: key_rotation::PendingKeyRotation::default(),
-            reader,
+            log_reader: reader,
         };
         let inner = Arc::new(inner);
         let placement = leader_placement::run(Arc::downgrade(&inner));
-        lifelong.spawn("store-reach", placement);
+        supervisor.spawn("store-leader-placement", placement);
         Ok(Self { inner })
     }
 
@@ -252,7 +254,7 @@ impl Store {
         let start = std::time::Instant::now();
         let command = LogCommand {
             time: self.inner.reserve.now(),
-            node: self.inner.node,
+            node: self.inner.local_id,
             task,
             idempotency_key: key,
         };
@@ -283,8 +285,8 @@ impl Store {
     /// this node has stopped.
     pub async fn linearizable(&self) -> Result<View, Error> {
         let deadline = Instant::now() + self.inner.request_timeout;
-        let next = self.inner.read_index(deadline).await?;
-        if self.inner.wait_until_applied(next, deadline).await {
+        let read_index = self.inner.read_index(deadline).await?;
+        if self.inner.wait_until_applied(read_index, deadline).await {
             Ok(self.view())
         } else {
             Err(self

@@ -65,7 +65,7 @@ pub(crate) struct OpenedStore {
     /// Whether this node is the only voter.
     pub(crate) is_only_voter: bool,
     pub(crate) timeouts: RaftTimeouts,
-    pub(crate) reader: log::LogReader,
+    pub(crate) log_reader: log::LogReader,
 }
 
 pub(crate) async fn open(
@@ -105,7 +105,7 @@ pub(crate) async fn open(
         DiskWriter::start(Arc::clone(&disk))
             .map_err(|error| OpenError::from_io(&log_path, &error))?
     };
-    let node = config.node;
+    let node = config.node_id;
     let log = LogStore::new(
         node,
         disk,
@@ -116,12 +116,12 @@ pub(crate) async fn open(
     )
     .map_err(|error| OpenError::from_io(&log_path, &error))?;
     let watch_hub = WatchHub::new(RetentionLimits {
-        batches: config.ring,
-        bytes: config.ring_bytes,
-        age: config.ring_age,
+        max_batches: config.history_max_batches,
+        max_bytes: config.history_max_bytes,
+        max_age: config.history_max_age,
     });
     let snapshots = Arc::clone(&snapshot_store);
-    let machine = StateMachine::new(
+    let state_machine = StateMachine::new(
         snapshot_store,
         loaded,
         watch_hub.clone(),
@@ -129,14 +129,17 @@ pub(crate) async fn open(
         keys.clone(),
         simulated,
     );
-    let reader = log.log_reader();
-    let (applied, due) = (machine.subscribe_applied(), machine.subscribe_compaction());
+    let log_reader = log.log_reader();
+    let (applied, compaction_due) = (
+        state_machine.subscribe_applied(),
+        state_machine.subscribe_compaction(),
+    );
     let peers = Peers::new(transport, config.peers.clone(), &config.timeouts);
     let peers = Arc::new(peers);
     let flush_progress = log.flush_progress();
     let peer_acks = Arc::new(PeerAcks::default());
     let network = Network {
-        this: config.node,
+        local_id: config.node_id,
         peers: Arc::clone(&peers),
         peer_acks: Arc::clone(&peer_acks),
         flush_progress: flush_progress.clone(),
@@ -146,13 +149,22 @@ pub(crate) async fn open(
     };
     let timeouts = raft_timeouts(config);
     let raft_config = Arc::new(raft_config(config, timeouts)?);
-    let raft = Box::pin(Raft::new(config.node, raft_config, network, log, machine))
-        .await
-        .map_err(|error| OpenError::Raft(error.to_string()))?;
+    let raft = Box::pin(Raft::new(
+        config.node_id,
+        raft_config,
+        network,
+        log,
+        state_machine,
+    ))
+    .await
+    .map_err(|error| OpenError::Raft(error.to_string()))?;
     let stop_tx = watch::Sender::new(StopReason::Running);
     let supervisor = StoreSupervisor::new(raft.clone(), stop_tx.clone());
     let is_only_voter = initialize(&raft, config, &flush_progress).await?;
-    supervisor.spawn("store-length", compaction::run(raft.clone(), due));
+    supervisor.spawn(
+        "store-compaction",
+        compaction::run(raft.clone(), compaction_due),
+    );
     Ok(OpenedStore {
         raft,
         stop_tx,
@@ -166,7 +178,7 @@ pub(crate) async fn open(
         snapshots,
         is_only_voter,
         timeouts,
-        reader,
+        log_reader,
     })
 }
 
@@ -193,7 +205,7 @@ fn validate_config(config: &StoreConfig, has_transport: bool) -> Result<(), Open
             ));
         }
     }
-    if !config.join && !config.peers.is_empty() && !ids.contains_key(&config.node) {
+    if !config.join && !config.peers.is_empty() && !ids.contains_key(&config.node_id) {
         return invalid(format!("{} is not in its own member list", config.name));
     }
     if !config.is_single() && config.keys.is_none() {
@@ -215,12 +227,12 @@ fn claim_data_dir(
     config: &StoreConfig,
     path: &Path,
 ) -> Result<(), OpenError> {
-    let this = Owner {
-        node: config.node,
+    let local_owner = Owner {
+        node: config.node_id,
         name: config.name.clone(),
     };
     let Some(owner) = &scan.owner else {
-        let value = codec::encode(&this)
+        let value = codec::encode(&local_owner)
             .map_err(|error| OpenError::from_io(path, &io::Error::other(error)))?;
         let slot = Slot::Owner;
         return disk
@@ -235,7 +247,7 @@ fn claim_data_dir(
             reason: format!("owner: {error}"),
         },
     })?;
-    if owner == this {
+    if owner == local_owner {
         return Ok(());
     }
     Err(OpenError::Config(format!(
@@ -243,8 +255,8 @@ fn claim_data_dir(
         path.display(),
         owner.name,
         owner.node,
-        this.name,
-        this.node,
+        local_owner.name,
+        local_owner.node,
     )))
 }
 
@@ -263,10 +275,14 @@ fn raft_config(
     timeouts: RaftTimeouts,
 ) -> Result<openraft::Config, OpenError> {
     // Lets tests trigger a snapshot without writing thousands of entries.
-    let every = failpoint::argument("snapshot-every").and_then(|every| every.parse().ok());
-    let (every, keep) = every.map_or(
-        (config.snapshot_every, config.snapshot_keep),
-        |every: u64| (every, every / 4),
+    let snapshot_interval = failpoint::argument("snapshot-every")
+        .and_then(|snapshot_interval| snapshot_interval.parse().ok());
+    let (snapshot_interval, retained_entries) = snapshot_interval.map_or(
+        (
+            config.snapshot_interval_entries,
+            config.snapshot_retained_entries,
+        ),
+        |snapshot_interval: u64| (snapshot_interval, snapshot_interval / 4),
     );
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let raft = openraft::Config {
@@ -276,11 +292,11 @@ fn raft_config(
         election_timeout_max: millis(timeouts.election_max),
         install_snapshot_timeout: millis(config.request_timeout),
         snapshot_max_chunk_size: config.snapshot_chunk_bytes.max(1),
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(every.max(1)),
-        max_in_snapshot_log_to_keep: keep,
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_interval.max(1)),
+        max_in_snapshot_log_to_keep: retained_entries,
         // A follower that lags further receives a snapshot.
-        replication_lag_threshold: every.saturating_mul(2).max(2),
-        // See `election`.
+        replication_lag_threshold: snapshot_interval.saturating_mul(2).max(2),
+        // Elections are triggered by `cluster::election`, which adds pre-vote.
         enable_elect: false,
         ..openraft::Config::default()
     };
@@ -307,7 +323,7 @@ async fn initialize(
     }
     if !initialized {
         let members: BTreeMap<u64, Peer> = config
-            .members()
+            .initial_members()
             .iter()
             .map(|member| (member.id, member.into()))
             .collect();
@@ -317,16 +333,16 @@ async fn initialize(
             Err(error) => return Err(failed(&error)),
         }
     }
-    let this = config.node;
-    let sets = raft
+    let local_id = config.node_id;
+    let voter_sets = raft
         .with_raft_state(|state| {
             let membership = state.membership_state.effective().membership();
             membership.get_joint_config().clone()
         })
         .await
         .map_err(|error| failed(&error))?;
-    flush_progress.set_voters(&sets);
-    let is_only_voter = sets == [BTreeSet::from([this])];
+    flush_progress.set_voters(&voter_sets);
+    let is_only_voter = voter_sets == [BTreeSet::from([local_id])];
     #[cfg(feature = "mutants")]
     if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::OldDataServe) {
         return Ok(true);
@@ -349,12 +365,12 @@ async fn become_sole_leader(
             .await
             .map_err(|error| OpenError::Raft(error.to_string()))?;
     }
-    let this = config.node;
+    let local_id = config.node_id;
     raft.wait(Some(config.request_timeout))
         .metrics(
             |metrics| {
                 let applied = metrics.last_applied.map(|id| id.index);
-                metrics.current_leader == Some(this)
+                metrics.current_leader == Some(local_id)
                     && applied.is_some()
                     && applied == metrics.last_log_index
             },

@@ -21,7 +21,7 @@ use crate::error::Error;
 use crate::state::audit::AuditLog;
 use crate::state::command::Committed;
 use crate::state::digest::Digest;
-use crate::state::idempotency::{IdempotencyKey, IdempotencyKeys};
+use crate::state::idempotency::{IdempotencyCache, IdempotencyKey};
 use crate::state::resources::ResourceSet;
 
 /// Epoch of a cluster that has never been restored from a backup.
@@ -34,7 +34,7 @@ pub(crate) struct State {
     pub(crate) epoch: u64,
     pub(crate) resources: ResourceSet,
     pub(crate) metadata: OrdMap<String, Bytes>,
-    pub(crate) idempotency_cache: IdempotencyKeys,
+    pub(crate) idempotency_cache: IdempotencyCache,
     pub(crate) audit_log: AuditLog,
     pub(crate) staged: Option<Staged>,
 }
@@ -68,7 +68,7 @@ impl Default for State {
             epoch: FIRST_EPOCH,
             resources: ResourceSet::default(),
             metadata: OrdMap::new(),
-            idempotency_cache: IdempotencyKeys::default(),
+            idempotency_cache: IdempotencyCache::default(),
             audit_log: AuditLog::default(),
             staged: None,
         }

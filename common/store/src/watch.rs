@@ -140,7 +140,7 @@ impl WatchHub {
         let view = shared.ring.view_at(&shared.view, revision);
         view.ok_or_else(|| RevisionUnavailable {
             requested: revision,
-            oldest: shared.ring.oldest(&shared.view),
+            oldest: shared.ring.oldest_revision(&shared.view),
             newest: shared.view.revision(),
         })
     }
@@ -204,14 +204,17 @@ impl WatchHub {
             return Some((revision, shared.view.digest()));
         }
         let before = Revision(revision.0.checked_sub(1)?);
-        let batch = shared.ring.after(before)?;
+        let batch = shared.ring.batch_after(before)?;
         Some((revision, batch.digest))
     }
 
     /// Returns the oldest and the newest readable revision.
     pub(crate) fn retained_range(&self) -> (Revision, Revision) {
         let shared = self.read();
-        (shared.ring.oldest(&shared.view), shared.view.revision())
+        (
+            shared.ring.oldest_revision(&shared.view),
+            shared.view.revision(),
+        )
     }
 
     /// Discards history, so that `before` becomes the oldest readable revision.
@@ -262,7 +265,7 @@ impl WatchHub {
         if newest <= after {
             return None;
         }
-        match shared.ring.after(after) {
+        match shared.ring.batch_after(after) {
             Some(batch) => Some(StoreEvent::Batch(Arc::clone(batch))),
             None => Some(StoreEvent::Snapshot(shared.view.clone())),
         }

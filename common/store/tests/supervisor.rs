@@ -15,11 +15,11 @@ async fn store_stops_and_names_task_on_task_panic() {
     // The first failpoint check loads the environment and clears any earlier configuration.
     failpoint::is_enabled("any");
     for task in [
-        "store-comparison",
+        "store-consistency-check",
         "store-elections",
-        "store-gather",
-        "store-length",
-        "store-reach",
+        "store-group-commit",
+        "store-compaction",
+        "store-leader-placement",
         "store-status",
     ] {
         let dir = tempfile::tempdir().unwrap();

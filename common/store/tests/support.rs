@@ -117,11 +117,11 @@ impl Cluster {
     }
 
     pub fn config(&self, node: usize) -> StoreConfig {
-        let this = &self.members[node];
+        let member = &self.members[node];
         let mut config = StoreConfig::replicated(
-            this,
+            member,
             self.members.clone(),
-            self.dir.path().join(&this.name),
+            self.dir.path().join(&member.name),
             StoreKeys::from_secret([7; 32]),
         );
         (self.adjust)(&mut config);
@@ -189,12 +189,12 @@ impl Cluster {
             let running: Vec<usize> = (0..self.nodes.len())
                 .filter(|&node| self.nodes[node].is_some())
                 .collect();
-            let seen: Vec<Option<u64>> = running
+            let reported_leaders: Vec<Option<u64>> = running
                 .iter()
                 .map(|&node| self.store(node).members().borrow().leader)
                 .collect();
-            let leader = seen.first().copied().flatten()?;
-            let agreed = seen.iter().all(|other| *other == Some(leader));
+            let leader = reported_leaders.first().copied().flatten()?;
+            let agreed = reported_leaders.iter().all(|other| *other == Some(leader));
             running
                 .into_iter()
                 .find(|&node| agreed && self.members[node].id == leader)

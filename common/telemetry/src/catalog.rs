@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
-use crate::metrics::{SERVERS, Type, describe};
+use crate::metrics::{SERVER_METRICS, Type, describe};
 use crate::process::PROCESS_METRICS;
 
 /// Type and help text of each metric, by name.
@@ -14,7 +14,7 @@ pub type MetricCatalog = BTreeMap<String, (Type, String)>;
 /// Returns the metrics that every process exports: server and process metrics.
 pub fn common() -> MetricCatalog {
     collect(|| {
-        describe(SERVERS);
+        describe(SERVER_METRICS);
         describe(&PROCESS_METRICS);
     })
 }
@@ -72,8 +72,11 @@ mod tests {
     fn catalog_lists_described_metrics_with_types() {
         let common = common();
         let (kind, help) = &common["torii_server_connections"];
-        assert_eq!((*kind, help.as_str()), (Type::Gauge, SERVERS[0].help));
+        assert_eq!(
+            (*kind, help.as_str()),
+            (Type::Gauge, SERVER_METRICS[0].help)
+        );
         assert_eq!(common["process_cpu_seconds_total"].0, Type::Counter);
-        assert_eq!(common.len(), SERVERS.len() + PROCESS_METRICS.len());
+        assert_eq!(common.len(), SERVER_METRICS.len() + PROCESS_METRICS.len());
     }
 }

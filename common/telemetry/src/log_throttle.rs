@@ -176,33 +176,33 @@ mod tests {
     #[test]
     fn excess_lines_are_suppressed_and_reported() {
         let (callsite, start) = (Identifier(&TestCallsite), Instant::now());
-        let mut lines = ThrottleState::default();
-        assert_eq!(lines.take_reports(start), []);
-        let written = |lines: &mut ThrottleState, now| {
-            let decisions = (0..1000).map(|_| lines.admit(callsite.clone(), now));
+        let mut state = ThrottleState::default();
+        assert_eq!(state.take_reports(start), []);
+        let written = |state: &mut ThrottleState, now| {
+            let decisions = (0..1000).map(|_| state.admit(callsite.clone(), now));
             decisions
                 .filter(|decision| *decision == Decision::Log)
                 .count()
         };
-        assert_eq!(written(&mut lines, start), 32);
-        lines.set_sample(&callsite, "a caller".to_owned());
+        assert_eq!(written(&mut state, start), 32);
+        state.set_sample(&callsite, "a caller".to_owned());
         assert_eq!(
-            lines.take_reports(start + LINE_INTERVAL),
+            state.take_reports(start + LINE_INTERVAL),
             [],
             "no report before the interval"
         );
 
         let later = start + REPORT_INTERVAL;
-        assert_eq!(written(&mut lines, later), 10, "one line per second");
+        assert_eq!(written(&mut state, later), 10, "one line per second");
         let report = SuppressionReport {
             lines: 968 + 990,
             sample: "a caller".to_owned(),
         };
-        assert_eq!(lines.take_reports(later), [report]);
-        assert_eq!(lines.take_reports(later + REPORT_INTERVAL), []);
+        assert_eq!(state.take_reports(later), [report]);
+        assert_eq!(state.take_reports(later + REPORT_INTERVAL), []);
         let after = later + LINE_INTERVAL * BURST;
         assert_eq!(
-            written(&mut lines, after),
+            written(&mut state, after),
             32,
             "the burst allowance is restored"
         );

@@ -18,7 +18,7 @@ pub const BUCKETS: &[f64] = &[
 ];
 
 /// Metrics that the servers of `torii-runtime` record.
-pub const SERVERS: &[Description] = &[
+pub const SERVER_METRICS: &[Description] = &[
     Description::new(
         "torii_server_connections",
         Type::Gauge,
@@ -109,7 +109,7 @@ impl Metrics {
         let recorder = builder(labels)?.build_recorder();
         let metrics = Self(recorder.handle());
         metrics::set_global_recorder(recorder).map_err(|error| MetricsError(error.to_string()))?;
-        describe(SERVERS);
+        describe(SERVER_METRICS);
         Ok(metrics)
     }
 
@@ -196,12 +196,12 @@ mod tests {
 
     #[test]
     fn server_metric_names_follow_conventions() {
-        assert_eq!(name_problems(SERVERS), Vec::<String>::new());
+        assert_eq!(name_problems(SERVER_METRICS), Vec::<String>::new());
     }
 
     #[test]
     fn invalid_names_are_reported() {
-        let bad = [
+        let invalid = [
             Description::new("torii_commit_ms", Type::Histogram, "x"),
             Description::new("torii_Writes_total", Type::Counter, "x"),
             Description::new("torii_writes", Type::Counter, "x"),
@@ -210,7 +210,7 @@ mod tests {
             Description::new("torii_nodes", Type::Gauge, ""),
             Description::new("torii_nodes", Type::Gauge, "x"),
         ];
-        assert_eq!(name_problems(&bad).len(), bad.len());
+        assert_eq!(name_problems(&invalid).len(), invalid.len());
     }
 
     #[test]

@@ -4,9 +4,11 @@
 //! If one is missing, the test prints a skip notice to standard error, bypassing output capture,
 //! and passes. It fails instead if `TORII_REQUIRE` lists the dependency (`envoy,shared`).
 
-#![allow(missing_docs, clippy::unwrap_used, reason = "test helpers")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 
+pub mod cli_reference;
 pub mod proc_stats;
+pub mod reference_page;
 pub mod static_envoy;
 pub mod stub_server;
 

@@ -8,16 +8,22 @@ use serde_json::{Map, Value, json};
 
 /// xDS resources as protobuf JSON, by name.
 #[derive(Debug, Default)]
-pub struct Static {
+pub struct StaticResources {
+    /// Listeners (LDS).
     pub listeners: Map<String, Value>,
+    /// Route configurations (RDS).
     pub routes: Map<String, Value>,
+    /// Clusters (CDS).
     pub clusters: Map<String, Value>,
+    /// Cluster load assignments (EDS).
     pub endpoints: Map<String, Value>,
+    /// TLS secrets (SDS).
     pub secrets: Map<String, Value>,
+    /// Runtime layers (RTDS).
     pub runtimes: Map<String, Value>,
 }
 
-impl Static {
+impl StaticResources {
     /// Builds one bootstrap with all dynamically referenced resources inlined.
     pub fn bootstrap(mut self) -> Value {
         let chains = self.listeners.values_mut();
@@ -66,7 +72,7 @@ impl Static {
 
 /// Validates `bootstrap` with Envoy. Returns its error output if it rejects the bootstrap or
 /// reports a deprecated field. Secret references resolve to the bootstrap's static secrets.
-pub fn refusal(envoy: &Path, mut bootstrap: Value) -> Option<String> {
+pub fn validation_error(envoy: &Path, mut bootstrap: Value) -> Option<String> {
     strip_sds_configs(&mut bootstrap);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("bootstrap.json");

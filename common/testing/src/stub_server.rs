@@ -26,6 +26,7 @@ pub enum StubReply {
 }
 
 impl StubReply {
+    /// Creates a reply with this status and body.
     pub fn respond(status: u16, body: &str) -> Self {
         Self::Respond(status, body.to_owned())
     }
@@ -34,18 +35,23 @@ impl StubReply {
 /// A request that the server received.
 #[derive(Clone, Debug)]
 pub struct StubRequest {
+    /// HTTP method.
     pub method: String,
+    /// Request URI, including the query.
     pub path: String,
+    /// Request headers.
     pub headers: http::HeaderMap,
+    /// Request body.
     pub body: String,
 }
 
 /// A server that sends its replies in order and then repeats the last one.
 #[derive(Clone, Debug)]
 pub struct StubServer {
+    /// Address that the server listens on.
     pub address: SocketAddr,
     /// The server's PEM certificate; empty without TLS.
-    pub ca: String,
+    pub ca_pem: String,
     state: Arc<Mutex<State>>,
 }
 
@@ -81,11 +87,11 @@ impl StubServer {
         .await
     }
 
-    async fn start(replies: &[StubReply], tls: Option<TlsAcceptor>, ca: String) -> Self {
+    async fn start(replies: &[StubReply], tls: Option<TlsAcceptor>, ca_pem: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stub = Self {
             address: listener.local_addr().unwrap(),
-            ca,
+            ca_pem,
             state: Arc::new(Mutex::new(State {
                 replies: replies.to_vec().into(),
                 requests: Vec::new(),
@@ -161,7 +167,11 @@ impl StubServer {
 
     /// Returns `https://127.0.0.1:PORT` or `http://…`.
     pub fn url(&self) -> String {
-        let scheme = if self.ca.is_empty() { "http" } else { "https" };
+        let scheme = if self.ca_pem.is_empty() {
+            "http"
+        } else {
+            "https"
+        };
         format!("{scheme}://{}", self.address)
     }
 }

@@ -50,7 +50,7 @@ impl VipAllocator {
     /// or .255, which look like network or broadcast addresses.
     pub fn candidates(self, name: &str) -> impl Iterator<Item = Ipv4Addr> {
         let network = self.network();
-        let (first, hosts) = (u32::from(network.network()), u32::from(network.hostmask()));
+        let (first, host_mask) = (u32::from(network.network()), u32::from(network.hostmask()));
         let hasher = Sha256::new().chain_update(name).chain_update([0]);
         let hashed = (0_u32..).map(move |attempt| {
             let hash = hasher
@@ -58,7 +58,7 @@ impl VipAllocator {
                 .chain_update(attempt.to_be_bytes())
                 .finalize();
             let host = u32::from_be_bytes([0, hash[0], hash[1], hash[2]]);
-            Ipv4Addr::from(first | (host & hosts))
+            Ipv4Addr::from(first | (host & host_mask))
         });
         let usable = hashed.filter(|address| !matches!(address.octets()[3], 0 | 255));
         usable.take(MAX_CANDIDATES)

@@ -218,14 +218,14 @@ impl ActiveVipCidrs {
         let decode = || {
             let spec = resource?.decode::<Config>().ok()?;
             let stored: Vec<StoredCidr> = serde_json::from_str(&spec.config).ok()?;
-            let ranges = stored.into_iter().map(|cidr| {
+            let cidrs = stored.into_iter().map(|cidr| {
                 Some(ActiveCidr {
                     network: cidr.network.parse().ok()?,
                     until: cidr.until,
                 })
             });
-            let ranges: Vec<_> = ranges.collect::<Option<_>>()?;
-            (!ranges.is_empty()).then_some(Self(ranges))
+            let cidrs: Vec<_> = cidrs.collect::<Option<_>>()?;
+            (!cidrs.is_empty()).then_some(Self(cidrs))
         };
         decode().unwrap_or_default()
     }
@@ -272,9 +272,9 @@ impl ActiveVipCidrs {
     /// Returns the IPv6 VIPs derived from an IPv4 VIP, starting with the current one. Each ends
     /// with the IPv4 VIP, so it is equally unique.
     pub fn to_v6(&self, address: Ipv4Addr) -> impl Iterator<Item = Ipv6Addr> {
-        let last = u128::from(u32::from(address));
+        let host_bits = u128::from(u32::from(address));
         self.networks_v6()
-            .map(move |network| Ipv6Addr::from(u128::from(network.network()) | last))
+            .map(move |network| Ipv6Addr::from(u128::from(network.network()) | host_bits))
     }
 
     /// Returns the IPv6 VIP that DNS returns, or `None` if no IPv6 CIDR is configured. Previous
@@ -294,16 +294,16 @@ impl ActiveVipCidrs {
     /// Returns the CIDRs that the operator configured.
     pub fn configured(&self) -> VipCidrs {
         let is_current = |cidr: &&ActiveCidr| cidr.until.is_none();
-        let mut ranges = VipCidrs::default();
+        let mut cidrs = VipCidrs::default();
         // Iterate in reverse, because the fallback CIDR follows the global CIDR and must not
         // override it.
-        for range in self.0.iter().filter(is_current).rev() {
-            match range.network {
-                IpNet::V4(network) => ranges.v4 = network,
-                IpNet::V6(network) => ranges.v6 = Some(network),
+        for cidr in self.0.iter().filter(is_current).rev() {
+            match cidr.network {
+                IpNet::V4(network) => cidrs.v4 = network,
+                IpNet::V6(network) => cidrs.v6 = Some(network),
             }
         }
-        ranges
+        cidrs
     }
 
     /// Returns the allocator for VIPs that the global control plane does not provide.
@@ -318,14 +318,14 @@ impl ActiveVipCidrs {
     #[must_use]
     pub fn switch_to(&self, configured: VipCidrs, were_used: bool, now: Timestamp) -> Self {
         let mut next = Self::new(configured);
-        let end = now
+        let expires_at = now
             .checked_add(PREVIOUS_CIDR_GRACE_PERIOD)
             .unwrap_or(Timestamp::MAX);
         for previous in self.0.iter().filter(|_| were_used) {
             if next.networks().all(|network| network != previous.network) {
                 next.0.push(ActiveCidr {
                     network: previous.network,
-                    until: previous.until.or(Some(end)),
+                    until: previous.until.or(Some(expires_at)),
                 });
             }
         }
@@ -335,7 +335,7 @@ impl ActiveVipCidrs {
     /// Returns a copy without the CIDRs that have expired at `now`.
     #[must_use]
     pub fn without_expired(&self, now: Timestamp) -> Self {
-        let is_active = |cidr: &&ActiveCidr| cidr.until.is_none_or(|end| end > now);
+        let is_active = |cidr: &&ActiveCidr| cidr.until.is_none_or(|expires_at| expires_at > now);
         Self(self.0.iter().filter(is_active).copied().collect())
     }
 

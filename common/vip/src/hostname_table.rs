@@ -80,7 +80,7 @@ pub(crate) struct HostnameClaim {
 impl HostnameClaim {
     /// Returns the normalized hostname, or `None` if it is not a valid DNS name or is reserved for
     /// localhost.
-    pub(crate) fn canonical(&self) -> Option<Arc<str>> {
+    pub(crate) fn normalized_name(&self) -> Option<Arc<str>> {
         let name = validation::normalize(&self.name).filter(|name| !validation::is_localhost(name));
         name.map(Arc::from)
     }
@@ -146,7 +146,7 @@ pub enum ConflictReason {
 impl fmt::Display for ConflictReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Taken(by) => write!(f, "already used by {by}; change the hostname or port of one of them"),
+            Self::Taken(provider) => write!(f, "already used by {provider}; change the hostname or port of one of them"),
             Self::Ambiguous => f.write_str(
                 "this hostname and port are generated for several destinations, and only the first is used; include the tags that distinguish them in the hostname",
             ),
@@ -180,9 +180,9 @@ impl HostnameTable {
                 .then_with(|| left.name.cmp(&right.name))
         });
         let mut table = Self::default();
-        let mut dotted = Vec::new();
+        let mut needs_alias = Vec::new();
         for claim in claims {
-            let Some(name) = claim.canonical() else {
+            let Some(name) = claim.normalized_name() else {
                 let reason = match validation::is_localhost(&claim.name) {
                     true => ConflictReason::Localhost,
                     false => ConflictReason::InvalidDnsName,
@@ -192,7 +192,7 @@ impl HostnameTable {
             };
             let ports = &mut table.names.entry(name.clone()).or_default().ports;
             let existing = match ports.entry(claim.port) {
-                Entry::Vacant(free) => {
+                Entry::Vacant(vacant) => {
                     let provider = claim.provider;
                     let is_service_hostname = match &provider {
                         HostnameProvider::Service(service)
@@ -202,15 +202,15 @@ impl HostnameTable {
                         _ => false,
                     };
                     if is_service_hostname && name.contains('_') {
-                        dotted.push(name);
+                        needs_alias.push(name);
                     }
-                    free.insert(HostnameTarget {
+                    vacant.insert(HostnameTarget {
                         tags: Arc::new(claim.tags),
                         provider,
                     });
                     continue;
                 }
-                Entry::Occupied(taken) => taken.into_mut(),
+                Entry::Occupied(occupied) => occupied.into_mut(),
             };
             if *existing.tags != claim.tags {
                 let reason = match existing.provider == claim.provider {
@@ -220,7 +220,7 @@ impl HostnameTable {
                 table.record_conflict(claim, reason);
             }
         }
-        table.add_aliases(dotted);
+        table.add_aliases(needs_alias);
         table
     }
 
@@ -239,18 +239,18 @@ impl HostnameTable {
         });
     }
 
-    /// Adds dotted aliases. Kubernetes service names contain underscores, which many programs do
-    /// not accept in a hostname.
+    /// Adds aliases with dots in place of underscores. Kubernetes service names contain
+    /// underscores, which many clients do not accept in a hostname.
     fn add_aliases(&mut self, names: Vec<Arc<str>>) {
-        let mut taken = BTreeSet::new();
+        let mut assigned = BTreeSet::new();
         for name in names {
             let alias: Arc<str> = Arc::from(name.replace('_', "."));
-            if taken.contains(&alias) || !self.claim_alias(&name, &alias) {
+            if assigned.contains(&alias) || !self.claim_alias(&name, &alias) {
                 continue;
             }
             if let Some(hostname) = self.names.get_mut(&name) {
                 hostname.aliases.push(alias.clone());
-                taken.insert(alias);
+                assigned.insert(alias);
             }
         }
     }
@@ -259,7 +259,7 @@ impl HostnameTable {
     /// the loser. An existing service displaces gateways, which may belong to another mesh, as it
     /// does for its own hostname. It does not displace a provider in the same mesh.
     fn claim_alias(&mut self, name: &str, alias: &str) -> bool {
-        let Some(holder) = self.names.get(alias) else {
+        let Some(current_owner) = self.names.get(alias) else {
             return true;
         };
         let mut target = self
@@ -279,7 +279,7 @@ impl HostnameTable {
                 provider: provider.clone(),
                 reason: ConflictReason::Taken(winner.clone()),
             };
-        let mut existing = holder.ports.values();
+        let mut existing = current_owner.ports.values();
         if let Some(existing) = existing.find(|existing| existing.provider.is_mesh_local()) {
             if existing.tags != target.tags {
                 self.conflicts
@@ -287,7 +287,7 @@ impl HostnameTable {
             }
             return false;
         }
-        let displaced = holder.ports.iter();
+        let displaced = current_owner.ports.iter();
         let displaced =
             displaced.map(|(port, existing)| conflict(*port, &existing.provider, &target.provider));
         self.conflicts.extend(displaced);

@@ -19,7 +19,7 @@ use crate::cidr::ActiveVipCidrs;
 use crate::origin::HostnameOrigin;
 
 /// How long the VIP of an unused hostname stays reserved. DNS caches drop it after 30 seconds, but
-/// programs with connection pools may keep it until they exit.
+/// applications with connection pools may keep it until they exit.
 pub const RETENTION_PERIOD: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// How long a hostname keeps resolving after its last use. While a service is being replaced,
@@ -203,9 +203,10 @@ impl VipLeases {
         })
     }
 
-    /// Returns whether `address` is a global VIP that is only reserved. It is not routed until the
-    /// global control plane learns that the hostname is in use again. Otherwise a disconnected zone
-    /// could still use it on the day it is reassigned.
+    /// Returns whether `address` is a global VIP whose hostname no longer resolves, so that the
+    /// lease only reserves it. Such a VIP is not routed until the global control plane learns that
+    /// the hostname is in use again. Otherwise a disconnected zone could still be using it when it
+    /// is reassigned.
     fn is_reserved_only(&self, address: Ipv4Addr) -> bool {
         let is_retired = |lease: &VipLease| lease.unused_since.is_some() && !lease.lingers;
         VipAllocator::Global.can_allocate(address) && self.get(address).is_some_and(is_retired)
@@ -253,12 +254,12 @@ impl VipLeases {
     }
 
     /// Returns the hostnames that have a lease that is not marked as unused.
-    pub fn used(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub fn used_names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.names().filter(|name| self.is_used(name))
     }
 
     /// Returns the unused hostnames that still resolve.
-    pub fn lingering(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub fn lingering_names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.names().filter(|name| self.lingers(name))
     }
 
@@ -278,7 +279,7 @@ impl VipLeases {
     }
 
     /// Returns the hostname of the lease with this key.
-    pub fn name(&self, key: &ResourceKey) -> Option<&Arc<str>> {
+    pub fn hostname_for_key(&self, key: &ResourceKey) -> Option<&Arc<str>> {
         Some(&self.get(address_from_key(key)?)?.name)
     }
 
@@ -315,13 +316,14 @@ impl VipLeases {
         plan
     }
 
-    /// Adds changes to the existing leases that `allocator` manages for `name`, and returns when
-    /// they next change with time alone. `used` is the origin of the hostname if it is in use.
+    /// Adds to `plan` the changes to the existing leases that `allocator` manages for `name`.
+    /// Returns when one of them next stops lingering or expires. `active_origin` is the origin of
+    /// the hostname, or `None` if the hostname is unused.
     pub(crate) fn plan_hostname(
         &self,
         allocator: VipAllocator,
         name: &str,
-        used: Option<&HostnameOrigin>,
+        active_origin: Option<&HostnameOrigin>,
         now: Timestamp,
         plan: &mut VipAllocationPlan,
     ) -> Option<Timestamp> {
@@ -330,7 +332,7 @@ impl VipLeases {
             .leased_addresses(name)
             .filter(|address| allocator.manages(*address));
         for (address, lease) in managed.filter_map(|address| Some((address, self.get(address)?))) {
-            let (since, origin) = match used.filter(|_| allocator.can_allocate(address)) {
+            let (since, origin) = match active_origin.filter(|_| allocator.can_allocate(address)) {
                 Some(origin) => (None, origin),
                 None => (Some(lease.unused_since.unwrap_or(now)), &lease.origin),
             };
@@ -371,13 +373,13 @@ impl VipLeases {
         plan: &mut VipAllocationPlan,
     ) -> bool {
         let changes = &mut plan.changes;
-        let free = |address: &Ipv4Addr| match changes.get(address) {
+        let is_free = |address: &Ipv4Addr| match changes.get(address) {
             Some(changed) => changed.is_none(),
             None => !self.by_address.contains_key(address),
         };
         // The global CIDR has 16 million addresses, so memory runs out long before half of them are
         // leased.
-        let address = allocator.candidates(name).find(free);
+        let address = allocator.candidates(name).find(is_free);
         let lease = VipLease {
             name: name.clone(),
             unused_since: None,

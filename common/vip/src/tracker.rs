@@ -75,7 +75,7 @@ impl VipTracker {
         }
         let hostnames = |resource: Option<&Resource>| {
             resource
-                .map(|resource| self.hostnames_of(resource))
+                .map(|resource| self.hostnames_defined_by(resource))
                 .unwrap_or_default()
         };
         let (before, after) = (hostnames(before), hostnames(after));
@@ -98,7 +98,7 @@ impl VipTracker {
     }
 
     /// Returns the hostnames that `resource` defines.
-    fn hostnames_of(&self, resource: &Resource) -> BTreeSet<(Arc<str>, HostnameCreator)> {
+    fn hostnames_defined_by(&self, resource: &Resource) -> BTreeSet<(Arc<str>, HostnameCreator)> {
         let mut sources = HostnameSources::from_resources([resource]);
         let meshes: Vec<_> = sources.meshes().cloned().collect();
         for mesh in meshes {
@@ -146,18 +146,18 @@ impl VipTracker {
                 Some(_) => demand(&name, &self.leases),
                 None => VipDemand::NotNeeded,
             };
-            let used = origin.filter(|_| demand == VipDemand::Needed);
+            let active_origin = origin.filter(|_| demand == VipDemand::Needed);
             let changes_before = plan.changes.len();
             let requeue_at =
                 self.leases
-                    .plan_hostname(allocator, &name, used.as_ref(), now, &mut plan);
+                    .plan_hostname(allocator, &name, active_origin.as_ref(), now, &mut plan);
             let needed_at = match demand {
                 VipDemand::NeededAt(time) => Some(time),
                 VipDemand::NotNeeded | VipDemand::Needed => None,
             };
             self.schedule
                 .set(&name, requeue_at.into_iter().chain(needed_at).min());
-            if let Some(origin) = used.filter(|_| !self.leases.has_vip(allocator, &name)) {
+            if let Some(origin) = active_origin.filter(|_| !self.leases.has_vip(allocator, &name)) {
                 missing_vip.push((name.clone(), origin));
             }
             if plan.changes.len() != changes_before {

@@ -21,28 +21,31 @@ pub fn collision_key(host: &str) -> Option<String> {
 
 /// Returns whether `host` always resolves to the client's own host (RFC 6761).
 pub(crate) fn is_localhost(host: &str) -> bool {
-    let last = host.trim_end_matches('.').rsplit('.').next();
-    last.is_some_and(|last| last.eq_ignore_ascii_case("localhost"))
+    let last_label = host.trim_end_matches('.').rsplit('.').next();
+    last_label.is_some_and(|last_label| last_label.eq_ignore_ascii_case("localhost"))
 }
 
 /// Maximum length in bytes of a name and of one label.
 const MAX_LENGTHS: (usize, usize) = (253, 63);
 
 /// Converts a hostname to lowercase and removes a trailing dot. Returns `None` if it is not a valid
-/// DNS name or could be parsed as an IP address, as many programs do with `10.1` and `a.0x7f`.
+/// DNS name or could be parsed as an IP address, as many resolvers do with `10.1` and `a.0x7f`.
 pub fn normalize(text: &str) -> Option<String> {
     let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
-    let part = |part: &str| {
+    let is_valid_label = |label: &str| {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-        (1..=MAX_LENGTHS.1).contains(&part.len())
-            && part.bytes().all(is_allowed)
-            && !part.starts_with('-')
-            && !part.ends_with('-')
+        (1..=MAX_LENGTHS.1).contains(&label.len())
+            && label.bytes().all(is_allowed)
+            && !label.starts_with('-')
+            && !label.ends_with('-')
     };
-    let last = name.rsplit('.').next().unwrap_or_default();
-    let (digits, radix) = last.strip_prefix("0x").map_or((last, 10), |hex| (hex, 16));
+    let last_label = name.rsplit('.').next().unwrap_or_default();
+    let (digits, radix) = last_label
+        .strip_prefix("0x")
+        .map_or((last_label, 10), |hex| (hex, 16));
     let is_number = digits.chars().all(|digit| digit.is_digit(radix));
-    (name.len() <= MAX_LENGTHS.0 && name.split('.').all(part) && !is_number).then_some(name)
+    (name.len() <= MAX_LENGTHS.0 && name.split('.').all(is_valid_label) && !is_number)
+        .then_some(name)
 }
 
 #[cfg(test)]

@@ -225,7 +225,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the zone has no gateway or the admin request fails.
-    pub async fn envoy(&self, zone: &str, path: &str) -> Result<String, PlaygroundError> {
+    pub async fn envoy_admin(&self, zone: &str, path: &str) -> Result<String, PlaygroundError> {
         let name = self.gateway(zone)?.name();
         let sockets = SocketDir::path(&self.layout.data_dir(name), &format!("{name}-default"));
         let response = EnvoyAdmin::new(&sockets.join("admin.sock")).get(path).await;
@@ -238,23 +238,27 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the node exits or is not ready within a minute.
-    pub async fn global_ready(&self, index: usize) -> Result<(), PlaygroundError> {
+    pub async fn wait_global_ready(&self, index: usize) -> Result<(), PlaygroundError> {
         let url = format!("http://{}:5680/ready", self.layout.node_address(index));
-        self.ready(self.global(index)?, &url).await
+        self.wait_ready(self.global(index)?, &url).await
     }
 
     /// Waits until a zone control plane is ready.
     ///
     /// # Errors
     /// Fails if the zone exits or is not ready within a minute.
-    pub async fn zone_ready(&self, name: &str) -> Result<(), PlaygroundError> {
+    pub async fn wait_zone_ready(&self, name: &str) -> Result<(), PlaygroundError> {
         let zone = self.zone(name)?;
         let url = format!("http://{}:5680/ready", self.layout.zone_address(zone.index));
-        self.ready(&zone.control_plane, &url).await
+        self.wait_ready(&zone.control_plane, &url).await
     }
 
     /// Waits until `url` returns a success status.
-    pub(super) async fn ready(&self, server: &Server, url: &str) -> Result<(), PlaygroundError> {
+    pub(super) async fn wait_ready(
+        &self,
+        server: &Server,
+        url: &str,
+    ) -> Result<(), PlaygroundError> {
         let condition = format!("{} is ready", server.name());
         wait_until(&condition, Duration::from_secs(60), || async {
             // Stop waiting if the process has exited.
@@ -314,12 +318,12 @@ impl Playground {
         let server = self.global(index)?;
         let node = format!("{}={}", server.name(), self.layout.node_address(index));
         let token = self.torii(&["global", "members", "add", &node], "").await?;
-        start::write(
+        start::write_private_file(
             &self.layout.file(&format!("{}.token", server.name())),
             &token,
         )?;
         server.start().await?;
-        self.global_ready(index).await
+        self.wait_global_ready(index).await
     }
 
     /// Returns all processes.

@@ -63,14 +63,14 @@ pub enum PlaygroundError {
         stderr: String,
     },
     /// Waiting for a condition timed out.
-    #[error("timed out after {} s waiting until {condition}; last state: {last}", .waited.as_secs())]
+    #[error("timed out after {} s waiting until {condition}; last state: {last_state}", .timeout.as_secs())]
     Timeout {
         /// The awaited condition.
         condition: String,
         /// The timeout.
-        waited: Duration,
+        timeout: Duration,
         /// Last observed state.
-        last: String,
+        last_state: String,
     },
     /// The deployment failed to start. Its files were kept.
     #[error("{source}\nfiles and logs were kept in {}", .dir.display())]

@@ -40,23 +40,23 @@ impl Layout {
 
     /// Returns an admin port for an Envoy that is not started by `torii dp run`. These ports are
     /// all on 127.0.0.1, so they must differ between deployments.
-    pub fn admin_port(&self, zone: usize) -> u16 {
-        let zone = u16::try_from(zone).unwrap_or(0);
+    pub fn admin_port(&self, zone_index: usize) -> u16 {
+        let zone_index = u16::try_from(zone_index).unwrap_or(0);
         match self.net {
-            0 => 9901 + zone,
+            0 => 9901 + zone_index,
             // Below the ephemeral port range.
-            net => 10_000 + u16::from(net) * 16 + zone,
+            net => 10_000 + u16::from(net) * 16 + zone_index,
         }
     }
 
     /// Returns the URL of the gateway in the zone with the given index.
-    pub fn gateway_url(&self, zone: usize) -> String {
-        format!("http://{}:{GATEWAY_PORT}", self.zone_address(zone))
+    pub fn gateway_url(&self, zone_index: usize) -> String {
+        format!("http://{}:{GATEWAY_PORT}", self.zone_address(zone_index))
     }
 
     /// Returns the address and port of the application in the zone with the given index.
-    pub fn app(&self, zone: usize) -> (Ipv4Addr, u16) {
-        (self.zone_address(zone), APP_PORT)
+    pub fn app_address(&self, zone_index: usize) -> (Ipv4Addr, u16) {
+        (self.zone_address(zone_index), APP_PORT)
     }
 
     /// Returns the directory that contains the node directories.
@@ -96,17 +96,17 @@ impl Layout {
 
     /// Returns the path of a process's log.
     pub fn log(&self, process: &str) -> PathBuf {
-        self.logs().join(format!("{process}.log"))
+        self.log_dir().join(format!("{process}.log"))
     }
 
     /// Returns the log directory.
-    pub fn logs(&self) -> PathBuf {
+    pub fn log_dir(&self) -> PathBuf {
         self.dir.join("logs")
     }
 
     /// Returns the directories that must exist before the first process starts.
     pub(super) fn dirs(&self) -> [PathBuf; 3] {
-        [self.dir.clone(), self.logs(), self.dir.join("data")]
+        [self.dir.clone(), self.log_dir(), self.dir.join("data")]
     }
 
     fn address(&self, first: usize, index: usize) -> Ipv4Addr {

@@ -5,7 +5,7 @@ use std::path::Path;
 use torii_runtime::process::Launcher;
 
 use super::layout::path_arg;
-use super::start::{add, to_args, write};
+use super::start::{add_flag, to_args, write_private_file};
 use super::{Layout, Playground, PlaygroundError, Server};
 
 /// Returns the `torii dp run` arguments for the resource in `<name>.yaml` and the token in
@@ -14,17 +14,17 @@ pub(super) fn arguments(layout: &Layout, zone: usize, name: &str, envoy: &Path) 
     let mut arguments = to_args(["dp", "run", "--dns-enabled=false", "--concurrency", "1"]);
     let ca = layout.zones.get(zone).map(|name| layout.zone_ca(name));
     let address = format!("https://{}:5678", layout.zone_address(zone));
-    add(&mut arguments, "--cp-address", address);
+    add_flag(&mut arguments, "--cp-address", address);
     let ca = ca.as_deref().map(path_arg).unwrap_or_default();
-    add(&mut arguments, "--ca-cert-file", ca);
+    add_flag(&mut arguments, "--ca-cert-file", ca);
     let file = layout.file(&format!("{name}.yaml"));
-    add(&mut arguments, "--dataplane-file", path_arg(&file));
+    add_flag(&mut arguments, "--dataplane-file", path_arg(&file));
     let token = layout.file(&format!("{name}.token"));
-    add(&mut arguments, "--dataplane-token-file", path_arg(&token));
-    add(&mut arguments, "--envoy", path_arg(envoy));
+    add_flag(&mut arguments, "--dataplane-token-file", path_arg(&token));
+    add_flag(&mut arguments, "--envoy", path_arg(envoy));
     // A killed gateway leaves its bootstrap behind, so keep it with the deployment's other files.
     let work_dir = layout.data_dir(name);
-    add(&mut arguments, "--work-dir", path_arg(&work_dir));
+    add_flag(&mut arguments, "--work-dir", path_arg(&work_dir));
     arguments
 }
 
@@ -61,11 +61,11 @@ impl Playground {
         let token = self
             .torii(token_args, if is_ingress { "" } else { document })
             .await?;
-        write(&self.layout.file(&format!("{name}.token")), &token)?;
-        write(&self.layout.file(&format!("{name}.yaml")), document)?;
+        write_private_file(&self.layout.file(&format!("{name}.token")), &token)?;
+        write_private_file(&self.layout.file(&format!("{name}.yaml")), document)?;
         let server = Server::new(
             name,
-            Launcher::through(&self.binary),
+            Launcher::from_binary(&self.binary),
             &self.binary,
             arguments(&self.layout, index, name, envoy),
             self.layout.log(name),

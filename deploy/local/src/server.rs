@@ -19,7 +19,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 const LOG_TAIL_LINES: usize = 15;
 
 #[derive(Clone, Debug, Default)]
-struct Arguments {
+struct Invocation {
     args: Vec<String>,
     environment: BTreeMap<String, String>,
 }
@@ -31,7 +31,7 @@ pub struct Server {
     launcher: Launcher,
     program: PathBuf,
     /// Arguments and additional environment variables for the next start.
-    arguments: std::sync::Mutex<Arguments>,
+    invocation: std::sync::Mutex<Invocation>,
     log: PathBuf,
     context: PathBuf,
     child: Mutex<Option<Child>>,
@@ -51,7 +51,7 @@ impl Server {
             name: name.to_owned(),
             launcher,
             program: program.to_owned(),
-            arguments: std::sync::Mutex::new(Arguments {
+            invocation: std::sync::Mutex::new(Invocation {
                 args: arguments,
                 environment: BTreeMap::new(),
             }),
@@ -79,8 +79,8 @@ impl Server {
 
     /// Sets or adds a flag, effective from the next start.
     pub fn set_flag(&self, flag: &str, value: &str) {
-        let args = &mut self.arguments().args;
-        let index = args.iter().position(|word| word == flag);
+        let args = &mut self.lock_invocation().args;
+        let index = args.iter().position(|arg| arg == flag);
         match index.and_then(|index| args.get_mut(index + 1)) {
             Some(current) => value.clone_into(current),
             None => args.extend([flag.to_owned(), value.to_owned()]),
@@ -89,17 +89,17 @@ impl Server {
 
     /// Sets or removes an environment variable, effective from the next start.
     pub fn set_variable(&self, name: &str, value: Option<&str>) {
-        let environment = &mut self.arguments().environment;
+        let environment = &mut self.lock_invocation().environment;
         match value {
             Some(value) => environment.insert(name.to_owned(), value.to_owned()),
             None => environment.remove(name),
         };
     }
 
-    fn arguments(&self) -> std::sync::MutexGuard<'_, Arguments> {
+    fn lock_invocation(&self) -> std::sync::MutexGuard<'_, Invocation> {
         // Poisoning is harmless because values are only ever replaced as a whole.
-        let arguments = self.arguments.lock();
-        arguments.unwrap_or_else(PoisonError::into_inner)
+        let invocation = self.invocation.lock();
+        invocation.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts the process unless it is already running.
@@ -123,18 +123,15 @@ impl Server {
             .append(true)
             .open(&self.log);
         let log = log.map_err(|error| start_error(format!("{}: {error}", self.log.display())))?;
-        let copy = log
+        let stdout = log
             .try_clone()
             .map_err(|error| start_error(error.to_string()))?;
         let mut command = self.launcher.command(&self.program);
-        let Arguments {
-            args: words,
-            environment,
-        } = self.arguments().clone();
+        let Invocation { args, environment } = self.lock_invocation().clone();
         command
-            .args(words)
+            .args(args)
             .stdin(Stdio::null())
-            .stdout(copy)
+            .stdout(stdout)
             .stderr(log);
         clear_torii_env(&mut command);
         // Control planes add themselves to the context file, so use the deployment's instead of the
@@ -168,7 +165,7 @@ impl Server {
     /// Pauses (SIGSTOP) or resumes (SIGCONT) the process and its children.
     pub async fn freeze(&self, frozen: bool) {
         if let Some(child) = self.child.lock().await.as_ref() {
-            child.freeze(frozen);
+            child.set_frozen(frozen);
         }
     }
 
@@ -206,7 +203,7 @@ impl Server {
                 process: self.name.clone(),
                 status: status.to_string(),
                 log: self.log.clone(),
-                tail: tail(&self.log),
+                tail: read_log_tail(&self.log),
             }),
         }
     }
@@ -223,7 +220,7 @@ pub(super) fn clear_torii_env(command: &mut Command) {
     }
 }
 
-fn tail(log: &Path) -> String {
+fn read_log_tail(log: &Path) -> String {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")

@@ -35,12 +35,12 @@ pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, Play
         fs::create_dir_all(&path).map_err(|error| write_error(&path, &error))?;
     }
     let builder = ProcessBuilder {
-        launcher: Launcher::through(&options.binary),
+        launcher: Launcher::from_binary(&options.binary),
         options: &options,
         layout: &layout,
         envoy,
     };
-    let mut deployment = Playground {
+    let mut playground = Playground {
         zones: (0..options.zones.len())
             .map(|index| builder.zone(index))
             .collect(),
@@ -55,95 +55,97 @@ pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, Play
         temp_dir,
         _address_lock: address_lock,
     };
-    // From here on, an error drops the deployment, which stops the processes already started.
-    match bring_up(&deployment, &options.observer).await {
-        Ok(()) => Ok(deployment),
+    // From here on, an error drops the playground, which stops the processes already started.
+    match bring_up(&playground, &options.observer).await {
+        Ok(()) => Ok(playground),
         Err(source) => Err(PlaygroundError::StartupFailed {
-            dir: deployment.keep_files().to_owned(),
+            dir: playground.keep_files().to_owned(),
             source: Box::new(source),
         }),
     }
 }
 
 async fn bring_up(
-    deployment: &Playground,
+    playground: &Playground,
     observer: &StartupObserver,
 ) -> Result<(), PlaygroundError> {
     observer.step(&format!(
         "generating keys for {} global nodes",
-        deployment.globals.len()
+        playground.globals.len()
     ));
-    init(deployment).await?;
+    init_cluster(playground).await?;
     observer.step("starting the global control plane");
-    for server in &deployment.globals {
+    for server in &playground.globals {
         server.start().await?;
     }
-    for index in 0..deployment.globals.len() {
-        deployment.global_ready(index).await?;
+    for index in 0..playground.globals.len() {
+        playground.wait_global_ready(index).await?;
     }
-    for zone in &deployment.zones {
+    for zone in &playground.zones {
         let name = zone.control_plane.name();
         observer.step(&format!("starting zone {name}"));
-        let token = deployment
+        let token = playground
             .torii(&["generate", "zone-token", "--zone", name], "")
             .await?;
-        write(&deployment.layout.file(&format!("{name}.token")), &token)?;
+        write_private_file(&playground.layout.file(&format!("{name}.token")), &token)?;
         zone.control_plane.start().await?;
     }
-    for zone in &deployment.zones {
-        deployment.zone_ready(zone.control_plane.name()).await?;
+    for zone in &playground.zones {
+        playground
+            .wait_zone_ready(zone.control_plane.name())
+            .await?;
     }
-    for zone in &deployment.zones {
-        start_app(deployment, zone, observer).await?;
-        start_gateway(deployment, zone, observer).await?;
+    for zone in &playground.zones {
+        start_app(playground, zone, observer).await?;
+        start_gateway(playground, zone, observer).await?;
     }
-    if deployment.zones.iter().any(|zone| zone.gateway.is_some()) {
-        apply_routes(deployment, observer).await?;
+    if playground.zones.iter().any(|zone| zone.gateway.is_some()) {
+        apply_routes(playground, observer).await?;
     }
     Ok(())
 }
 
-async fn init(deployment: &Playground) -> Result<(), PlaygroundError> {
-    let out = path_arg(&deployment.layout.cluster_dir());
+async fn init_cluster(playground: &Playground) -> Result<(), PlaygroundError> {
+    let out = path_arg(&playground.layout.cluster_dir());
     let mut arguments = vec![
         "global".to_owned(),
         "init".to_owned(),
         "--out".to_owned(),
         out,
     ];
-    for index in 0..deployment.globals.len() {
+    for index in 0..playground.globals.len() {
         let (name, address) = (
-            deployment.layout.node_name(index),
-            deployment.layout.node_address(index),
+            playground.layout.node_name(index),
+            playground.layout.node_address(index),
         );
         arguments.extend(["--node".to_owned(), format!("{name}={address}")]);
     }
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    deployment.torii(&arguments, "").await.map(drop)
+    playground.torii(&arguments, "").await.map(drop)
 }
 
 async fn start_app(
-    deployment: &Playground,
+    playground: &Playground,
     zone: &PlaygroundZone,
     observer: &StartupObserver,
 ) -> Result<(), PlaygroundError> {
     let Some(app) = &zone.app else { return Ok(()) };
     observer.step(&format!("starting {}", app.name()));
     app.start().await?;
-    let (address, port) = deployment.layout.app(zone.index);
-    deployment
-        .ready(app, &format!("http://{address}:{port}/"))
+    let (address, port) = playground.layout.app_address(zone.index);
+    playground
+        .wait_ready(app, &format!("http://{address}:{port}/"))
         .await?;
     let document = resources::app_dataplane(app.name(), address, port);
     let zone = zone.control_plane.name();
-    deployment
+    playground
         .torii_in(zone, &["apply", "-f", "-"], &document)
         .await
         .map(drop)
 }
 
 async fn start_gateway(
-    deployment: &Playground,
+    playground: &Playground,
     zone: &PlaygroundZone,
     observer: &StartupObserver,
 ) -> Result<(), PlaygroundError> {
@@ -152,33 +154,33 @@ async fn start_gateway(
     };
     let name = server.name();
     observer.step(&format!("starting {name}"));
-    let address = deployment.layout.zone_address(zone.index);
+    let address = playground.layout.zone_address(zone.index);
     let document = resources::gateway_dataplane(name, address);
-    write(&deployment.layout.file(&format!("{name}.yaml")), &document)?;
+    write_private_file(&playground.layout.file(&format!("{name}.yaml")), &document)?;
     let token_args = ["generate", "dataplane-token", "--dataplane-file", "-"];
     let token = torii(
-        &deployment.binary,
-        &deployment.layout.zone_context(zone.control_plane.name()),
+        &playground.binary,
+        &playground.layout.zone_context(zone.control_plane.name()),
         &token_args,
         &document,
     )
     .await?;
-    write(&deployment.layout.file(&format!("{name}.token")), &token)?;
+    write_private_file(&playground.layout.file(&format!("{name}.token")), &token)?;
     server.start().await
 }
 
 /// Applies the gateway and its route, then waits for a response through every gateway.
 async fn apply_routes(
-    deployment: &Playground,
+    playground: &Playground,
     observer: &StartupObserver,
 ) -> Result<(), PlaygroundError> {
     observer.step("applying MeshGateway and MeshGatewayRoute");
-    let file = deployment.layout.file("gateway.yaml");
-    write(&file, &format!("{}---\n{}", gateway(), route()))?;
-    deployment
+    let file = playground.layout.file("gateway.yaml");
+    write_private_file(&file, &format!("{}---\n{}", gateway(), route()))?;
+    playground
         .torii(&["apply", "-f", &path_arg(&file), "--wait=60s"], "")
         .await?;
-    for zone in deployment
+    for zone in playground
         .zones
         .iter()
         .filter(|zone| zone.gateway.is_some() && zone.app.is_some())
@@ -189,7 +191,7 @@ async fn apply_routes(
         ));
         let condition = format!("the gateway in zone {name} responds with the zone's name");
         wait_until(&condition, Duration::from_secs(60), || async {
-            let response = deployment.request(name, "/").await?;
+            let response = playground.request(name, "/").await?;
             if response.status.is_success() && response.body == name {
                 Ok(())
             } else {
@@ -213,17 +215,17 @@ impl ProcessBuilder<'_> {
     fn global(&self, index: usize) -> Server {
         let name = self.layout.node_name(index);
         let mut arguments = to_args(["global", "run"]);
-        add(
+        add_flag(
             &mut arguments,
             "--dir",
             path_arg(&self.layout.cluster_dir().join(&name)),
         );
-        add(
+        add_flag(
             &mut arguments,
             "--address",
             self.layout.node_address(index).to_string(),
         );
-        add(
+        add_flag(
             &mut arguments,
             "--data-dir",
             path_arg(&self.layout.data_dir(&name)),
@@ -237,28 +239,28 @@ impl ProcessBuilder<'_> {
         let globals = (0..self.options.nodes)
             .map(|node| format!("grpcs://{}:5685", self.layout.node_address(node)));
         let mut arguments = to_args(["zone", "run"]);
-        add(&mut arguments, "--name", name.clone());
-        add(
+        add_flag(&mut arguments, "--name", name.clone());
+        add_flag(
             &mut arguments,
             "--address",
             self.layout.zone_address(index).to_string(),
         );
-        add(
+        add_flag(
             &mut arguments,
             "--global-address",
             globals.collect::<Vec<_>>().join(","),
         );
-        add(
+        add_flag(
             &mut arguments,
             "--global-ca-file",
             path_arg(&self.layout.global_ca()),
         );
-        add(
+        add_flag(
             &mut arguments,
             "--token-file",
             path_arg(&self.layout.file(&format!("{name}.token"))),
         );
-        add(
+        add_flag(
             &mut arguments,
             "--data-dir",
             path_arg(&self.layout.data_dir(&name)),
@@ -273,9 +275,9 @@ impl ProcessBuilder<'_> {
     }
 
     fn app(&self, index: usize, zone: &str) -> Server {
-        let (address, port) = self.layout.app(index);
+        let (address, port) = self.layout.app_address(index);
         let mut arguments = to_args(["demo-app", "--message", zone]);
-        add(&mut arguments, "--address", format!("{address}:{port}"));
+        add_flag(&mut arguments, "--address", format!("{address}:{port}"));
         self.server(&format!("app-{zone}"), arguments)
     }
 
@@ -300,28 +302,28 @@ impl ProcessBuilder<'_> {
 }
 
 /// Creates a stopped node that joins the deployment's cluster when started.
-pub(super) fn joining_node(deployment: &Playground, index: usize) -> Server {
-    let name = deployment.layout.node_name(index);
+pub(super) fn joining_node(playground: &Playground, index: usize) -> Server {
+    let name = playground.layout.node_name(index);
     let mut arguments = to_args(["global", "run"]);
-    let first = deployment.layout.node_address(0).to_string();
-    add(&mut arguments, "--join", first);
-    let token = deployment.layout.file(&format!("{name}.token"));
-    add(&mut arguments, "--token-file", path_arg(&token));
-    add(
+    let first = playground.layout.node_address(0).to_string();
+    add_flag(&mut arguments, "--join", first);
+    let token = playground.layout.file(&format!("{name}.token"));
+    add_flag(&mut arguments, "--token-file", path_arg(&token));
+    add_flag(
         &mut arguments,
         "--data-dir",
-        path_arg(&deployment.layout.data_dir(&name)),
+        path_arg(&playground.layout.data_dir(&name)),
     );
     // The join token does not include this SAN, so the node must get a new certificate while it
     // joins.
-    add(&mut arguments, "--san", format!("{name}.example.com"));
+    add_flag(&mut arguments, "--san", format!("{name}.example.com"));
     Server::new(
         &name,
-        Launcher::through(&deployment.binary),
-        &deployment.binary,
+        Launcher::from_binary(&playground.binary),
+        &playground.binary,
         arguments,
-        deployment.layout.log(&name),
-        deployment.layout.global_context(),
+        playground.layout.log(&name),
+        playground.layout.global_context(),
     )
 }
 
@@ -329,7 +331,7 @@ pub(super) fn to_args<const N: usize>(args: [&str; N]) -> Vec<String> {
     args.map(str::to_owned).into()
 }
 
-pub(super) fn add(arguments: &mut Vec<String>, flag: &str, value: String) {
+pub(super) fn add_flag(arguments: &mut Vec<String>, flag: &str, value: String) {
     arguments.extend([flag.to_owned(), value]);
 }
 
@@ -340,7 +342,7 @@ fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), P
         let parent = std::env::temp_dir();
         let temp_dir = tempfile::Builder::new()
             .permissions(fs::Permissions::from_mode(0o700))
-            .prefix("torii-site-")
+            .prefix("torii-demo-")
             .tempdir();
         let temp_dir = temp_dir.map_err(|error| write_error(&parent, &error))?;
         return Ok((temp_dir.path().to_owned(), Some(temp_dir)));
@@ -357,7 +359,7 @@ fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), P
 }
 
 /// Writes an owner-only file, because some of these files are tokens.
-pub(super) fn write(path: &Path, text: &str) -> Result<(), PlaygroundError> {
+pub(super) fn write_private_file(path: &Path, text: &str) -> Result<(), PlaygroundError> {
     use std::io::Write as _;
 
     let mut options = fs::OpenOptions::new();

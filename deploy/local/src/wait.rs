@@ -21,16 +21,16 @@ pub async fn wait_until<T, F: Future<Output = Result<T, String>>>(
     loop {
         let remaining = timeout.saturating_sub(started.elapsed());
         // A check that hangs counts as failed.
-        let last = match tokio::time::timeout(remaining.max(POLL_INTERVAL), check()).await {
+        let last_state = match tokio::time::timeout(remaining.max(POLL_INTERVAL), check()).await {
             Ok(Ok(value)) => return Ok(value),
-            Ok(Err(last)) => last,
+            Ok(Err(last_state)) => last_state,
             Err(_) => "the check timed out".to_owned(),
         };
         if started.elapsed() >= timeout {
             return Err(PlaygroundError::Timeout {
                 condition: condition.to_owned(),
-                waited: timeout,
-                last,
+                timeout,
+                last_state,
             });
         }
         tokio::time::sleep(POLL_INTERVAL).await;

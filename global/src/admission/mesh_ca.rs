@@ -11,7 +11,9 @@ use torii_auth::mesh_ca::{self, MeshCaError};
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::kinds::Mesh;
-use torii_resource::mesh_ca::{BuiltinCaConfig, CaBackend, CaDataSource, parse_backend, secrets};
+use torii_resource::mesh_ca::{
+    BuiltinCaConfig, CaBackend, CaDataSource, parse_backend, referenced_secrets,
+};
 use torii_resource::{ResourceKey, Violations};
 use torii_runtime::clock;
 use torii_store::Change;
@@ -121,8 +123,8 @@ fn check_provided(
     violations: &mut Violations,
 ) {
     let path = format!("mtls.backends[{index}].conf");
-    let loaded = load(after, &ca.certificate)
-        .and_then(|certificate| Ok((certificate, load(after, &ca.key)?)));
+    let loaded = load_data_source(after, &ca.certificate)
+        .and_then(|certificate| Ok((certificate, load_data_source(after, &ca.key)?)));
     let (certificate, key) = match loaded {
         Ok(loaded) => loaded,
         Err(reason) => {
@@ -145,7 +147,7 @@ fn check_provided(
     }
 }
 
-fn load(after: &ProjectedState<'_>, source: &CaDataSource) -> Result<Vec<u8>, String> {
+fn load_data_source(after: &ProjectedState<'_>, source: &CaDataSource) -> Result<Vec<u8>, String> {
     let key = match source {
         CaDataSource::Inline(data) => return Ok(data.clone()),
         CaDataSource::Secret(key) => key,
@@ -176,7 +178,7 @@ pub(super) fn check_not_in_use(
     let backends = spec.iter().flat_map(|spec| &spec.mtls);
     let referrer = backends
         .flat_map(|mtls| &mtls.backends)
-        .find(|backend| secrets(mesh, backend).contains(key));
+        .find(|backend| referenced_secrets(mesh, backend).contains(key));
     let Some(backend) = referrer.map(|backend| &backend.name) else {
         return Ok(());
     };

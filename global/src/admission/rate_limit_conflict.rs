@@ -31,7 +31,7 @@ pub(super) fn validate_external_service(write: &PlannedWrite<'_>) -> Result<(), 
             .is_ok_and(|spec| RateLimit::conflicts_with_external_service(&spec, service))
     });
     conflict.map_or(Ok(()), |(limit, _)| {
-        Err(rejection(
+        Err(conflict_problem(
             "externalservice",
             &write.resource.key,
             limit,
@@ -58,7 +58,7 @@ pub(super) fn validate_rate_limit(write: &PlannedWrite<'_>) -> Result<(), Proble
         if let Some(service) =
             service.filter(|name| RateLimit::conflicts_with_external_service(&spec, name))
         {
-            return Err(rejection(
+            return Err(conflict_problem(
                 "ratelimit",
                 external,
                 &write.resource.key,
@@ -69,7 +69,12 @@ pub(super) fn validate_rate_limit(write: &PlannedWrite<'_>) -> Result<(), Proble
     Ok(())
 }
 
-fn rejection(field: &str, external: &ResourceKey, limit: &ResourceKey, service: &str) -> Problem {
+fn conflict_problem(
+    field: &str,
+    external: &ResourceKey,
+    limit: &ResourceKey,
+    service: &str,
+) -> Problem {
     Problem::invalid_field(
         title::PROCESS,
         field,

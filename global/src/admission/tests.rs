@@ -117,13 +117,13 @@ async fn existing_and_skipped_policies_are_omitted_but_signing_key_is_created() 
     let permission = resource(
         "type: TrafficPermission\nname: allow-all-m\nmesh: m\nsources: [{match: {kuma.io/service: a}}]\ndestinations: [{match: {kuma.io/service: b}}]",
     );
-    let some = names(&write(&mesh, None, &[permission]).unwrap());
-    assert_eq!(some.len(), 4);
-    assert!(!some.contains("Timeout m/timeout-all-m"));
-    assert!(!some.contains("TrafficPermission m/allow-all-m"));
-    let none = resource(&format!("{MESH}skipCreatingInitialPolicies: ['*']"));
+    let created = names(&write(&mesh, None, &[permission]).unwrap());
+    assert_eq!(created.len(), 4);
+    assert!(!created.contains("Timeout m/timeout-all-m"));
+    assert!(!created.contains("TrafficPermission m/allow-all-m"));
+    let skips_all = resource(&format!("{MESH}skipCreatingInitialPolicies: ['*']"));
     assert_eq!(
-        names(&write(&none, None, &[]).unwrap()),
+        names(&write(&skips_all, None, &[]).unwrap()),
         ["Secret m/dataplane-token-signing-key-m-1".to_owned()].into()
     );
 }
@@ -198,11 +198,11 @@ fn connected_zone_cannot_be_deleted() {
         kind: "torii",
         ..Connection::default()
     };
-    shared.connected("east", connection);
+    shared.record_connect("east", connection);
     let problem = remove().unwrap_err();
     assert_eq!(problem.status, 400);
     assert_eq!(problem.parameters[0].field, "zone");
-    shared.disconnected("east", 1, "");
+    shared.record_disconnect("east", 1, "");
     assert!(remove().is_ok());
 }
 
@@ -256,8 +256,8 @@ async fn missing_builtin_ca_is_generated() {
     let key = secret_resource(&key_name, &key);
     let both = [certificate, key];
     assert!(write(&mesh, Some(&plain), &both).unwrap().is_empty());
-    let half = write(&mesh, Some(&plain), &both[..1]).unwrap_err();
-    assert_eq!(half.parameters[0].field, "mtls.backends[0].conf");
+    let problem = write(&mesh, Some(&plain), &both[..1]).unwrap_err();
+    assert_eq!(problem.parameters[0].field, "mtls.backends[0].conf");
     assert_eq!(
         write(&mesh, None, &both).unwrap().len(),
         1,
@@ -299,15 +299,15 @@ fn invalid_provided_ca_is_rejected() {
             secret_resource("k", key.as_bytes()),
         ]
     };
-    let good = secrets(&pair.certificate_pem, &pair.key_pem);
-    assert!(write(&mesh, Some(&mesh), &good).unwrap().is_empty());
+    let valid = secrets(&pair.certificate_pem, &pair.key_pem);
+    assert!(write(&mesh, Some(&mesh), &valid).unwrap().is_empty());
     let other = torii_auth::tls::Ca::generate("other", clock::now()).unwrap();
-    for (bad, field) in [
+    for (invalid, field) in [
         (secrets("x", &pair.key_pem), "cert"),
         (secrets(&pair.certificate_pem, "x"), "key"),
         (secrets(&pair.certificate_pem, &other.key_pem()), "cert"),
     ] {
-        let problem = write(&mesh, Some(&mesh), &bad).unwrap_err();
+        let problem = write(&mesh, Some(&mesh), &invalid).unwrap_err();
         assert_eq!(
             problem.parameters[0].field,
             format!("mtls.backends[0].conf.{field}")

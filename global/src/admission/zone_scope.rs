@@ -55,7 +55,7 @@ pub(super) fn withdraw_out_of_scope(write: &PlannedWrite<'_>) -> Vec<Change> {
         let mut spec = stored.decode::<ZoneIngress>().ok()?;
         let services = &mut spec.available_services;
         let before = services.len();
-        services.retain(|it| is_in_scope(&it.mesh, zone));
+        services.retain(|service| is_in_scope(&service.mesh, zone));
         if services.len() == before {
             return None;
         }
@@ -87,9 +87,9 @@ pub(super) fn validate_secret(
         return Ok(());
     }
     let ResourceKey { mesh, name, .. } = &write.resource.key;
-    let consumers = consumers(write.after, mesh, name);
+    let consumers = secret_consumers(write.after, mesh, name);
     if is_token_secret(name) || consumers.contains(&SecretConsumers::AllProxies) {
-        return Err(rejection([format!(
+        return Err(zones_label_problem([format!(
             "every proxy in mesh {mesh} needs this Secret. Label the Mesh instead"
         )]));
     }
@@ -130,7 +130,7 @@ fn validate_scope_change(
     if reasons.is_empty() {
         Ok(())
     } else {
-        Err(rejection(reasons))
+        Err(zones_label_problem(reasons))
     }
 }
 
@@ -150,7 +150,7 @@ fn disconnected_message(zone: &str) -> String {
     )
 }
 
-fn rejection(reasons: impl IntoIterator<Item = String>) -> Problem {
+fn zones_label_problem(reasons: impl IntoIterator<Item = String>) -> Problem {
     let mut violations = Violations::new();
     for reason in reasons {
         violations.add(format!("labels[{:?}]", label::ZONES), reason);
@@ -165,7 +165,7 @@ fn is_connected(shared: &SharedStatus, zone: &str) -> bool {
 }
 
 /// Returns the groups of proxies that need the Secret in the projected state.
-fn consumers(after: &ProjectedState<'_>, mesh: &str, name: &str) -> Vec<SecretConsumers> {
+fn secret_consumers(after: &ProjectedState<'_>, mesh: &str, name: &str) -> Vec<SecretConsumers> {
     let from_mesh = ResourceKey::of::<Mesh>("", mesh);
     let from_mesh = after
         .get(&from_mesh)
@@ -175,8 +175,10 @@ fn consumers(after: &ProjectedState<'_>, mesh: &str, name: &str) -> Vec<SecretCo
         .filter(|kind| kind.scope == Scope::Mesh)
         .flat_map(|kind| after.list_in(kind.name, mesh))
         .map(|(key, spec)| referenced_by(key, spec));
-    let named = from_mesh.into_iter().chain(others);
-    named.filter_map(|mut named| named.remove(name)).collect()
+    let references = from_mesh.into_iter().chain(others);
+    references
+        .filter_map(|mut references| references.remove(name))
+        .collect()
 }
 
 /// Returns the names of the mesh's Dataplanes that match `consumers`, by zone.

@@ -13,7 +13,9 @@ use torii_runtime::Backoff;
 use torii_store::{Error, Proposal, StoreEvent};
 
 use super::plan;
-use crate::ca_state::{self, AppliedTrustBundle, CaRotation, CaRotationPhase, CurrentTrust, key};
+use crate::ca_state::{
+    self, AppliedTrustBundle, CaRotation, CaRotationPhase, CurrentTrust, rotation_key,
+};
 use crate::members::Members;
 use crate::node_dir::{NodeDirError, write_file};
 
@@ -25,7 +27,7 @@ enum ApplyError {
     #[error(transparent)]
     NodeDir(#[from] NodeDirError),
     #[error("failed to delete {0}: {1}")]
-    Key(PathBuf, io::Error),
+    DeleteKey(PathBuf, io::Error),
     #[error(transparent)]
     Store(#[from] Error),
 }
@@ -49,7 +51,7 @@ pub(crate) async fn watch_ca_rotation(members: Members, dir: PathBuf) {
             tokio::select! {
                 event = events.next() => match event {
                     None => return,
-                    Some(StoreEvent::Batch(batch)) if batch.changes.iter().all(|change| change.key != key()) => {}
+                    Some(StoreEvent::Batch(batch)) if batch.changes.iter().all(|change| change.key != rotation_key()) => {}
                     Some(_) => break,
                 },
                 () = trust.renewed.notified() => break,
@@ -84,7 +86,7 @@ fn persist_bundle(rotation: &CaRotation, dir: &Path) -> Result<(), ApplyError> {
         let old_key_file = local_ca::key_file(dir);
         match fs::remove_file(&old_key_file) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(ApplyError::Key(old_key_file, error));
+                return Err(ApplyError::DeleteKey(old_key_file, error));
             }
             _ => {}
         }

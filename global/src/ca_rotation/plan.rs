@@ -16,11 +16,11 @@ use torii_resource::kinds::{Config, GlobalSecret, TRUST_BUNDLE_CONFIG};
 use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Proposal, View};
 
-use crate::ca_state::{self, AppliedTrustBundle, CaRotation, CaRotationPhase, key};
+use crate::ca_state::{self, AppliedTrustBundle, CaRotation, CaRotationPhase, rotation_key};
 use crate::cluster::CA_KEY;
 
 /// Name of the GlobalSecret that holds the key of the next CA.
-const NEXT_KEY: &str = "cluster-ca-key-next";
+const NEXT_CA_KEY: &str = "cluster-ca-key-next";
 /// Metadata key prefix, followed by a node name. The value is the applied bundle digest and the
 /// issuer of the node's certificate.
 const NODE_PREFIX: &str = "authorities/node/";
@@ -34,7 +34,7 @@ const ASSUMED_PREFIX: &str = "authorities/informed/";
 /// Returns the keys of the CA resources. They belong to this cluster's nodes, so a restore must not
 /// replace them.
 pub(crate) fn ca_resource_keys() -> Vec<ResourceKey> {
-    vec![secret_key(CA_KEY), secret_key(NEXT_KEY), key()]
+    vec![secret_key(CA_KEY), secret_key(NEXT_CA_KEY), rotation_key()]
 }
 
 fn secret_key(name: &str) -> ResourceKey {
@@ -163,7 +163,7 @@ pub(super) fn start_trust_phase(view: &View, current: &str, new: &Ca) -> Proposa
             retired: retired.unwrap_or_default(),
         },
     };
-    let key = put_secret(view, NEXT_KEY, new.key_pem().into_bytes());
+    let key = put_secret(view, NEXT_CA_KEY, new.key_pem().into_bytes());
     Proposal {
         changes: [put_rotation(view, &rotation), key]
             .into_iter()
@@ -178,7 +178,7 @@ pub(super) fn start_trust_phase(view: &View, current: &str, new: &Ca) -> Proposa
 pub(super) fn start_reissue_phase(view: &View, mut rotation: CaRotation) -> Option<Proposal> {
     rotation.phase = CaRotationPhase::Reissue;
     rotation.trust_bundle.trusted.reverse();
-    let next = view.get(&secret_key(NEXT_KEY))?;
+    let next = view.get(&secret_key(NEXT_CA_KEY))?;
     let data = next.decode::<GlobalSecret>().ok()?.data?;
     let key = put_secret(view, CA_KEY, data);
     let changes = [put_rotation(view, &rotation), key, Some(remove(next))];
@@ -229,7 +229,7 @@ fn put_rotation(view: &View, rotation: &CaRotation) -> Option<Change> {
         config: serde_json::to_string(rotation).unwrap_or_default(),
     };
     let resource = Resource::new::<Config>("", TRUST_BUNDLE_CONFIG, &spec);
-    copy(resource, view.get(&key()).map(|stored| &**stored))
+    copy(resource, view.get(&rotation_key()).map(|stored| &**stored))
 }
 
 fn put_secret(view: &View, name: &str, data: Vec<u8>) -> Option<Change> {

@@ -7,7 +7,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Json};
 use serde::de::DeserializeOwned;
 
-use torii_api::tokens::token_records::tokens;
+use torii_api::tokens::token_records::unexpired_tokens;
 use torii_api::{AuthenticatedRequest, Problem, Routes};
 use torii_auth::TrustBundle;
 use torii_auth::rbac::Action;
@@ -88,7 +88,7 @@ fn assume_trusted_proposal(
         return Ok(None);
     };
     let zones = shared.all_zones(view);
-    let tokens = tokens(view, &request.api.keys.load(), clock::now());
+    let tokens = unexpired_tokens(view, &request.api.keys.load(), clock::now());
     let digest = rotation.trust_bundle.digest();
     let metadata = plan::assume_trusted(&digest, assume_trusted, &zones, &tokens).map_err(|name| {
         Problem::bad_request(format!(
@@ -187,7 +187,7 @@ fn ca_status(
     let pending_clients = if phase == CaRotationPhase::Trust && request.identity.is_admin() {
         let zones = shared.all_zones(view);
         let keys = request.api.keys.load();
-        let mut tokens = tokens(view, &keys, clock::now());
+        let mut tokens = unexpired_tokens(view, &keys, clock::now());
         // A token whose signing key is gone cannot authenticate, so its holder will never
         // acknowledge the bundle.
         tokens.retain(|token| !token.is_key_deleted(&keys));

@@ -173,7 +173,8 @@ impl Members {
             let request = CertificateRequest::for_key(&node_dir.key_pem.0);
             let request = request.map_err(|error| error.to_string())?;
             let names = next_sans(&info, self.sans());
-            let certificate = self.certify(&request.request_pem, &info.common_name, &names);
+            let certificate =
+                self.sign_certificate_request(&request.request_pem, &info.common_name, &names);
             let certificate = certificate.map_err(|error| error.to_string())?;
             let installed = self.install_certificate(&certificate, &node_dir.key_pem.0, dir);
             installed.map_err(|error| error.to_string())
@@ -214,13 +215,13 @@ impl Members {
             return Err(not_a_member(&caller.name));
         }
         let certificate = self
-            .certify(request, &caller.name, names)
+            .sign_certificate_request(request, &caller.name, names)
             .map_err(|problem| MembershipError::Conflict(problem.detail))?;
         let next = super::key_fingerprint(&certificate)
             .map_err(|error| MembershipError::Conflict(error.to_string()))?;
         // A concurrent membership change for this node must not overwrite the new key.
         let _guard = self.change_lock.lock().await;
-        let entries = credentials::with_keys(&caller.name, &[&next, &caller.key]);
+        let entries = credentials::set_node_keys(&caller.name, &[&next, &caller.key]);
         let proposal = Proposal {
             metadata: entries,
             ..Proposal::default()
@@ -301,7 +302,7 @@ mod tests {
         let proposal = Proposal {
             changes: vec![create_secret(key, &secrets.ca_key)],
             // Record a different key, so that the leader (this node) rejects the renewal.
-            metadata: credentials::with_keys(name, &["another-key"]),
+            metadata: credentials::set_node_keys(name, &["another-key"]),
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();

@@ -22,12 +22,12 @@ pub(super) type MetadataWrites = BTreeMap<String, Option<Bytes>>;
 
 /// Returns the fingerprints of the keys that a node may authenticate with. Empty if none has been
 /// recorded.
-pub(crate) fn keys<'a>(view: &'a View, node: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+pub(crate) fn node_keys<'a>(view: &'a View, node: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     split_fields(view.metadata_value(&format!("{KEYS_PREFIX}{node}")))
 }
 
 /// Returns the update that sets a node's keys.
-pub(super) fn with_keys(node: &str, keys: &[&str]) -> MetadataWrites {
+pub(super) fn set_node_keys(node: &str, keys: &[&str]) -> MetadataWrites {
     let value = (!keys.is_empty()).then(|| Bytes::from(keys.join(" ")));
     MetadataWrites::from([(format!("{KEYS_PREFIX}{node}"), value)])
 }

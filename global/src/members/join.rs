@@ -85,8 +85,8 @@ impl JoiningNode {
         let keys = StoreKeys::parse(&response.store_keys);
         let store_keys = keys.map_err(|error| JoinError::Keys(error.to_string()))?;
         let name = self.claims.node;
-        // Never reuse the number of an earlier node with this name, because this node does not know
-        // which votes that one cast.
+        // Never reuse the Raft ID of an earlier node with this name, because this node does not
+        // know which votes that one cast.
         let number = node_id(&format!("{name} {}", uuid::Uuid::new_v4()));
         let node_dir = NodeDir {
             cluster: ClusterFile {

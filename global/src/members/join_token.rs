@@ -19,7 +19,7 @@ use super::api_types::{
     self, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberInfo, MemberList,
 };
 use super::credentials::{self, JoinTokenState};
-use super::{Members, key_fingerprint, member, plan};
+use super::{Members, key_fingerprint, plan, to_member};
 use crate::ca_state;
 use crate::cluster::CA_KEY;
 use crate::init::{CERTIFICATE_VALIDITY, node_sans};
@@ -31,12 +31,12 @@ impl Members {
     pub(super) async fn list(&self) -> MemberList {
         let membership = self.membership();
         let local_applied = self.store.wait_for_applied(0, Duration::ZERO).await;
-        let local_id = membership.this;
+        let local_id = membership.local_id;
         let queries = membership.nodes.iter().map(|node| async move {
             if node.id == local_id {
                 Some(local_applied)
             } else {
-                self.query_applied(&member(node)).await
+                self.query_applied(&to_member(node)).await
             }
         });
         let applied = join_all(queries).await;
@@ -110,7 +110,8 @@ impl Members {
         // This also rejects a used token while its node is running.
         self.check_can_join(name, address).await?;
         let names = node_sans(name, address);
-        let certificate = self.certify(&request.certificate_request, name, &names)?;
+        let certificate =
+            self.sign_certificate_request(&request.certificate_request, name, &names)?;
         let key = key_fingerprint(&certificate)
             .map_err(|error| Problem::bad_request(error.to_string()))?;
         self.redeem_join_token(token, name, &key).await?;
@@ -174,7 +175,7 @@ impl Members {
     }
 
     /// Signs a certificate request with the cluster CA and returns the certificate (PEM).
-    pub(super) fn certify(
+    pub(super) fn sign_certificate_request(
         &self,
         request: &str,
         node: &str,
@@ -194,15 +195,19 @@ impl Members {
     async fn check_can_join(&self, name: &str, address: IpAddr) -> Result<(), Problem> {
         self.store.linearizable().await?;
         let membership = self.membership();
-        let alive: BTreeSet<u64> = self.reachable_members(&membership).await;
+        let reachable: BTreeSet<u64> = self.reachable_members(&membership).await;
         let candidate = Peer::new(name, &peer_address(address));
-        Ok(plan::check_can_join(&membership.nodes, &alive, &candidate)?)
+        Ok(plan::check_can_join(
+            &membership.nodes,
+            &reachable,
+            &candidate,
+        )?)
     }
 
     /// Returns the certificate (PEM) of the issuing CA in `view`.
     pub(crate) fn issuing_ca_pem(&self, view: &View) -> String {
         let rotation = ca_state::load(view);
-        let first = rotation.and_then(|it| it.trust_bundle.trusted.into_iter().next());
+        let first = rotation.and_then(|rotation| rotation.trust_bundle.trusted.into_iter().next());
         first.unwrap_or_else(|| self.node_dir.ca_pem.clone())
     }
 
@@ -220,7 +225,7 @@ impl Members {
             .node_dir
             .bootstrap_secrets
             .as_ref()
-            .map(|bootstrap_key| bootstrap_key.ca_key.clone());
+            .map(|secrets| secrets.ca_key.clone());
         let key = key.or(bootstrap_key).unwrap_or_default();
         Ca::from_pem(&certificate, &key).map_err(|error| {
             Problem::conflict(format!(

@@ -20,7 +20,7 @@ use super::plan::{self, AddStep};
 use super::rpc::{
     CHANGE_TIMEOUT, MemberRequest, MemberResponse, MembershipError, PROBE_TIMEOUT, not_a_member,
 };
-use super::{Members, member};
+use super::{Members, to_member};
 use crate::members::peer_authz::PeerCaller;
 use crate::peers::peer_address;
 
@@ -39,7 +39,7 @@ impl Members {
         let membership = self.membership();
         if !membership.is_leader() {
             return Err(MembershipError::NotLeader(
-                membership.leader_node().map(member),
+                membership.leader_node().map(to_member),
             ));
         }
         // Confirm leadership first, so that a deposed leader does not reject a request based on
@@ -93,18 +93,20 @@ impl Members {
         caller: &PeerCaller,
     ) -> Result<(), MembershipError> {
         let before = self.membership().nodes;
-        let is_known = caller.name == member.name && self.authorizer.is_authorized(caller);
+        let is_member = caller.name == member.name && self.authorizer.is_authorized(caller);
         let join_token = self.verify_join_token(member, token, caller);
-        if is_known || join_token.is_some() {
+        if is_member || join_token.is_some() {
             self.check_unique_name(&before, member).await?;
         }
-        if !(is_known && plan::can_rejoin(&before, member) || join_token.is_some()) {
+        if !(is_member && plan::can_rejoin(&before, member) || join_token.is_some()) {
             return Err(not_a_member(&member.name));
         }
-        // Keys of the node's previous incarnation.
+        // Collect the keys of the node's previous incarnation. They are dropped once the node is a
+        // member.
         let view = self.store.view();
-        let former = credentials::keys(&view, &caller.name).filter(|key| *key != caller.key);
-        let former: Vec<&str> = former.collect();
+        let former_keys =
+            credentials::node_keys(&view, &caller.name).filter(|key| *key != caller.key);
+        let former_keys: Vec<&str> = former_keys.collect();
         if join_token.is_some() {
             // Keep the previous keys, because the previous incarnation may return before this one
             // is a member.
@@ -112,24 +114,24 @@ impl Members {
             self.store.propose(self.record_key(caller, &[])).await?;
         }
         for _ in 0..MAX_STEPS {
-            let may_vote = matches!(
+            let is_promotion = matches!(
                 plan::next_add_step(&self.membership().nodes, member),
                 AddStep::ChangeVoters(_)
             );
-            if may_vote {
+            if is_promotion {
                 // Wait before taking the lock, so that other changes can proceed.
                 self.wait_until_caught_up(member).await?;
             }
             let _guard = self.change_lock.lock().await;
             let step = plan::next_add_step(&self.membership().nodes, member);
-            if matches!(step, AddStep::ChangeVoters(_)) && !may_vote {
+            if matches!(step, AddStep::ChangeVoters(_)) && !is_promotion {
                 continue;
             }
-            tracing::info!(node = %member.name, ?step, "Raft membership change");
+            tracing::info!(node = %member.name, ?step, "applying Raft membership change");
             match &step {
                 AddStep::Done => {
                     return self
-                        .finish_adding((&before, &former), member, join_token, caller)
+                        .finish_adding((&before, &former_keys), member, join_token, caller)
                         .await;
                 }
                 AddStep::AddLearner => self.store.add_learner(member).await?,
@@ -157,19 +159,19 @@ impl Members {
     /// Finishes adding a node: records its key, drops the keys of its previous incarnation, and
     /// consumes its join token. Keys from renewals in the meantime are kept.
     ///
-    /// `before` is the membership before the change, and `former` lists the keys to drop.
+    /// `before` is the membership before the change, and `former_keys` lists the keys to drop.
     async fn finish_adding(
         &self,
-        (before, former): (&[Node], &[&str]),
+        (before, former_keys): (&[Node], &[&str]),
         member: &Member,
         join_token: Option<&str>,
         caller: &PeerCaller,
     ) -> Result<(), MembershipError> {
-        let has_keys = credentials::keys(&self.store.view(), &member.name)
+        let has_keys = credentials::node_keys(&self.store.view(), &member.name)
             .next()
             .is_some();
         if join_token.is_some() || !has_keys {
-            let mut proposal = self.record_key(caller, former);
+            let mut proposal = self.record_key(caller, former_keys);
             if let Some((id, expires)) = join_token
                 .and_then(|token| Some((token::id(token)?, token::expiry(token)?.as_second())))
             {
@@ -189,11 +191,11 @@ impl Members {
     /// `dropped`.
     fn record_key(&self, caller: &PeerCaller, dropped: &[&str]) -> Proposal {
         let view = self.store.view();
-        let recorded = credentials::keys(&view, &caller.name);
+        let recorded = credentials::node_keys(&view, &caller.name);
         let recorded = recorded.filter(|key| *key != caller.key && !dropped.contains(key));
         let keys: Vec<&str> = iter::once(&*caller.key).chain(recorded).collect();
         Proposal {
-            metadata: credentials::with_keys(&caller.name, &keys),
+            metadata: credentials::set_node_keys(&caller.name, &keys),
             ..Proposal::default()
         }
     }
@@ -206,7 +208,7 @@ impl Members {
         member: &Member,
     ) -> Result<(), MembershipError> {
         for node in plan::same_name_at_other_address(nodes, member) {
-            if self.is_reachable(&super::member(node)).await {
+            if self.is_reachable(&to_member(node)).await {
                 return Err(MembershipError::DuplicateName(format!(
                     "duplicate node name {}: a member with this name is running at {}, so the node at {} is rejected. To move the member, stop it first. To add a node, give it its own name and directory with `torii global members add`",
                     member.name, node.address, member.address
@@ -263,9 +265,9 @@ impl Members {
         let _guard = self.change_lock.lock().await;
         let membership = self.membership();
         let reachable = self.reachable_members(&membership).await;
-        let removal = plan::remove(&membership, &reachable, name)?;
+        let removal = plan::plan_removal(&membership, &reachable, name)?;
         if let Some(voters) = removal.voters {
-            if !voters.contains(&membership.this) {
+            if !voters.contains(&membership.local_id) {
                 let mut nodes = membership.nodes.iter();
                 let target =
                     nodes.find(|node| voters.contains(&node.id) && reachable.contains(&node.id));
@@ -275,7 +277,7 @@ impl Members {
                     )
                 })?;
                 self.transfer_leadership(&membership, target).await?;
-                return Err(MembershipError::NotLeader(Some(member(target))));
+                return Err(MembershipError::NotLeader(Some(to_member(target))));
             }
             let changed = self.store.change_voters(voters).await;
             // If the outcome is unknown, the membership shows whether the change took effect.
@@ -291,7 +293,7 @@ impl Members {
         })
         .await;
         let delete_keys = Proposal {
-            metadata: credentials::with_keys(name, &[]),
+            metadata: credentials::set_node_keys(name, &[]),
             ..Proposal::default()
         };
         if let Err(error) = self.store.propose(delete_keys).await {
@@ -306,10 +308,10 @@ impl Members {
         membership: &Membership,
         target: &Node,
     ) -> Result<(), MembershipError> {
-        if target.id == membership.this {
+        if target.id == membership.local_id {
             return Ok(());
         }
-        let target = member(target);
+        let target = to_member(target);
         if !self.is_reachable(&target).await {
             return Err(MembershipError::Conflict(format!(
                 "cannot transfer leadership to {}: the node is unreachable",
@@ -322,7 +324,8 @@ impl Members {
     /// Returns the IDs of the reachable members, including this node.
     pub(super) async fn reachable_members(&self, membership: &Membership) -> BTreeSet<u64> {
         let probes = membership.nodes.iter().map(|node| async move {
-            let responds = node.id == membership.this || self.is_reachable(&member(node)).await;
+            let responds =
+                node.id == membership.local_id || self.is_reachable(&to_member(node)).await;
             responds.then_some(node.id)
         });
         join_all(probes).await.into_iter().flatten().collect()

@@ -80,7 +80,7 @@ impl PeerAuthorizer {
     /// Returns whether the caller is a current member or a referred leader.
     pub(crate) fn is_authorized(&self, caller: &PeerCaller) -> bool {
         let view = self.store.view();
-        let keys: Vec<&str> = credentials::keys(&view, &caller.name).collect();
+        let keys: Vec<&str> = credentials::node_keys(&view, &caller.name).collect();
         let members = self.store.members();
         let members = members.borrow();
         // Ignore referrals while this node knows of a different leader.

@@ -117,7 +117,7 @@ pub(super) struct Removal {
 /// # Errors
 /// Returns [`MembershipError::NotFound`] for an unknown name, and [`MembershipError::Conflict`] if
 /// the remaining voters would have no quorum.
-pub(super) fn remove(
+pub(super) fn plan_removal(
     membership: &Membership,
     reachable: &BTreeSet<u64>,
     name: &str,
@@ -219,7 +219,7 @@ mod tests {
             nodes: vec![node(1, "a", true), node(2, "b", true), node(3, "c", true)],
             leader: Some(1),
             term: 1,
-            this: 1,
+            local_id: 1,
         }
     }
 
@@ -276,8 +276,8 @@ mod tests {
                 assert!(steps_taken < 9, "{nodes:?}");
             }
             assert_eq!(steps_taken, steps, "{member:?}");
-            let found: Vec<u64> = nodes.iter().map(|node| node.id).collect();
-            assert_eq!(found, ids);
+            let actual_ids: Vec<u64> = nodes.iter().map(|node| node.id).collect();
+            assert_eq!(actual_ids, ids);
             assert!(nodes.iter().all(|node| node.voter));
         }
         let moved = Member {
@@ -361,21 +361,21 @@ mod tests {
         let all = BTreeSet::from([1, 2, 3]);
         let without_c = BTreeSet::from([1, 2]);
         assert_eq!(
-            remove(&membership, &all, "b").unwrap().voters,
+            plan_removal(&membership, &all, "b").unwrap().voters,
             Some([1, 3].into())
         );
         assert_eq!(
-            remove(&membership, &without_c, "c").unwrap().voters,
+            plan_removal(&membership, &without_c, "c").unwrap().voters,
             Some([1, 2].into())
         );
-        let error = remove(&membership, &without_c, "b").unwrap_err();
+        let error = plan_removal(&membership, &without_c, "b").unwrap_err();
         assert!(matches!(error, MembershipError::Conflict(_)), "{error}");
         assert!(
             error.to_string().contains("unreachable nodes first: c"),
             "{error}"
         );
         assert!(matches!(
-            remove(&membership, &all, "x"),
+            plan_removal(&membership, &all, "x"),
             Err(MembershipError::NotFound(_))
         ));
         let single_voter = Membership {
@@ -383,10 +383,10 @@ mod tests {
             ..membership
         };
         assert!(matches!(
-            remove(&single_voter, &all, "a"),
+            plan_removal(&single_voter, &all, "a"),
             Err(MembershipError::Conflict(_))
         ));
-        let learner = remove(&single_voter, &without_c, "b").unwrap();
+        let learner = plan_removal(&single_voter, &without_c, "b").unwrap();
         assert_eq!((learner.voters, learner.learners), (None, [2].into()));
         assert!(transfer_target(&single_voter, "b").is_err());
     }

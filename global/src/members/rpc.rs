@@ -13,7 +13,7 @@ use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;
 use torii_proto::torii::members::v1::member_peer_server::MemberPeer;
 use torii_store::{Error, Member, Membership};
 
-use super::{Members, member};
+use super::{Members, to_member};
 use crate::members::peer_authz::PeerCaller;
 
 /// How long a membership change is retried. Shorter than the 30 s timeout of a REST request.
@@ -156,7 +156,7 @@ impl Members {
         let mut client = MemberPeerClient::new(channel);
         let call = timeout(max_wait, client.call(pb::MemberRequest { payload }));
         let payload = match call.await {
-            Ok(Ok(answer)) => answer.into_inner().payload,
+            Ok(Ok(response)) => response.into_inner().payload,
             Ok(Err(status)) => return Err(unreachable(status.message())),
             Err(_) => return Err(unreachable("request timed out")),
         };
@@ -176,12 +176,12 @@ impl Members {
         loop {
             let membership = members.borrow_and_update().clone();
             let result = match membership.leader_node() {
-                Some(leader) if leader.id == membership.this => {
+                Some(leader) if leader.id == membership.local_id => {
                     self.handle_as_leader(&rpc, &self.caller()).await
                 }
                 Some(leader) => {
                     let remaining = deadline.saturating_duration_since(Instant::now());
-                    self.send(&member(leader), &rpc, remaining).await
+                    self.send(&to_member(leader), &rpc, remaining).await
                 }
                 None => Err(MembershipError::Unavailable(
                     "no leader is elected. Check that a majority of the nodes is running"

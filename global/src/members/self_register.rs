@@ -15,7 +15,7 @@ use torii_runtime::{Backoff, Blocker};
 use torii_store::{Member, Membership};
 
 use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MembershipError};
-use super::{Members, member};
+use super::{Members, to_member};
 use crate::peers::{self, member_list, peer_address};
 
 /// How long a node without a leader waits for an election before it asks whether it is still a
@@ -61,7 +61,7 @@ pub(crate) async fn maintain_membership(
         if registered && confirmed && membership.leader.is_some() {
             readiness.clear();
             backoff.reset();
-            if cluster_file.update_members(member_list(&membership), node_number(&handle))
+            if cluster_file.update_members(member_list(&membership), local_raft_id(&handle))
                 && let Err(error) = tokio::task::block_in_place(|| cluster_file.write(&dir))
             {
                 tracing::warn!(%error, "failed to update the member list in the node directory");
@@ -101,14 +101,15 @@ pub(crate) async fn maintain_membership(
                 tracing::info!(reason = %error, "membership not confirmed yet; retrying");
             }
         }
-        // The local store sees the change shortly afterward, or not at all.
+        // Wait for the change to reach the local store. It may never arrive, so retry after the
+        // backoff delay.
         if let Ok(Err(_)) = timeout(backoff.next_delay(), members.changed()).await {
             return Ok(());
         }
     }
 }
 
-fn node_number(handle: &Members) -> u64 {
+fn local_raft_id(handle: &Members) -> u64 {
     peers::raft_id(&handle.node_dir)
 }
 
@@ -120,7 +121,7 @@ impl Members {
             .local_member()
             .map(|local| peer_address(local.address));
         Member {
-            id: membership.this,
+            id: membership.local_id,
             name: self.node_dir.cluster.name.clone(),
             address: address.unwrap_or_default(),
         }
@@ -145,8 +146,12 @@ impl Members {
         }
         // Try the leader first, then the other members in the store. A node without data relies on
         // the list in its node directory.
-        let mut others: Vec<Member> = membership.leader_node().map(member).into_iter().collect();
-        others.extend(membership.nodes.iter().map(member));
+        let mut others: Vec<Member> = membership
+            .leader_node()
+            .map(to_member)
+            .into_iter()
+            .collect();
+        others.extend(membership.nodes.iter().map(to_member));
         others.extend(peers::members(&self.node_dir));
         others.retain(|other| other.name != name);
         let mut last_error = MembershipError::Unavailable("no other nodes are known".to_owned());

@@ -77,7 +77,7 @@ async fn serve(node_dir: &NodeDir, shared: &SharedStatus, stop: &CancellationTok
 }
 
 async fn wait_until(shared: &SharedStatus, mut condition: impl FnMut(&SharedStatus) -> bool) {
-    let mut changes = shared.changes();
+    let mut changes = shared.subscribe();
     let waiting = async {
         while !condition(shared) {
             changes.changed().await.unwrap();
@@ -103,14 +103,14 @@ async fn node_receives_peer_zone_status_over_mtls_until_peer_stops() {
         kind: "torii",
         ..Connection::default()
     };
-    publisher.connected("east", connection);
+    publisher.record_connect("east", connection);
     let revision = |shared: &SharedStatus| shared.zones(["east"].into_iter())[0].revision;
     for expected in [3, 4] {
         let report = ZoneReport {
             revision: expected,
             ..ZoneReport::default()
         };
-        publisher.report("east", report);
+        publisher.apply_report("east", report);
         wait_until(&subscriber, |subscriber| revision(subscriber) == expected).await;
     }
     assert_eq!(subscriber.is_peer_connected("n1"), Some(true));
@@ -130,13 +130,17 @@ async fn node_receives_peer_zone_status_over_mtls_until_peer_stops() {
 #[tokio::test]
 async fn node_of_another_cluster_receives_no_status() {
     torii_auth::tls::install_provider();
-    let ours = cluster(&["127.0.0.1"]);
-    let theirs = cluster(&["127.0.0.1"]);
+    let local_cluster = cluster(&["127.0.0.1"]);
+    let other_cluster = cluster(&["127.0.0.1"]);
     let stop = CancellationToken::new();
     let publisher = SharedStatus::new("n1", stop.clone());
-    let peer = serve(&ours[0], &publisher, &stop).await;
+    let peer = serve(&local_cluster[0], &publisher, &stop).await;
     let subscriber = SharedStatus::new("n2", CancellationToken::new());
-    let subscription = tokio::spawn(subscriber.clone().watch_peer(peer, dialer(&theirs[0])));
+    let subscription = tokio::spawn(
+        subscriber
+            .clone()
+            .watch_peer(peer, dialer(&other_cluster[0])),
+    );
     wait_until(&subscriber, |subscriber| {
         subscriber.is_peer_connected("n1") == Some(false)
     })

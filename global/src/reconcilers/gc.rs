@@ -1,6 +1,6 @@
 //! Garbage-collects resources whose mesh was deleted.
 //!
-//! Deleting a mesh deletes its resources too ([`torii_api::write::delete`]). A resource created
+//! Deleting a mesh deletes its resources too ([`torii_api::resources::write::delete`]). A resource created
 //! between planning and committing that deletion is left behind if the node crashes before it
 //! checks again.
 

@@ -13,7 +13,7 @@ use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_resource::{Resource, ResourceKey, Stamp, registry};
 use torii_store::{Proposal, ResourceChange, View};
 
-const GENERATOR: &str = "HostnameGenerator";
+const GENERATOR_KIND: &str = "HostnameGenerator";
 /// Kinds that get their hostnames from HostnameGenerators.
 const SERVICE_KINDS: [&str; 3] = ["MeshService", "MeshExternalService", "MeshMultiZoneService"];
 /// Metadata key that records that the defaults were created, so that a deleted generator is not
@@ -87,10 +87,10 @@ impl Reconciler for HostnameGeneratorReconciler {
         if view.metadata_value(CREATED_KEY).is_some() || services.next().is_none() {
             return ReconcilePlan::default();
         }
-        let missing = GENERATORS.iter().map(Generator::resource);
+        let missing = GENERATORS.iter().map(Generator::to_resource);
         let missing = missing.filter(|generator| view.get(&generator.key).is_none());
-        let in_use = registry::by_name(GENERATOR)
-            .and_then(|kind| system_change::in_use(view, &kind.descriptor));
+        let in_use = registry::by_name(GENERATOR_KIND)
+            .and_then(|kind| system_change::mark_in_use(view, &kind.descriptor));
         let created = (CREATED_KEY.to_owned(), Some(Bytes::from_static(b"1")));
         ReconcilePlan {
             proposal: Proposal {
@@ -104,7 +104,7 @@ impl Reconciler for HostnameGeneratorReconciler {
 }
 
 impl Generator {
-    fn resource(&self) -> Resource {
+    fn to_resource(&self) -> Resource {
         let mut match_labels = json!({ "kuma.io/origin": "global" });
         for (key, value) in self.labels {
             match_labels[*key] = json!(value);
@@ -112,7 +112,7 @@ impl Generator {
         let selector = json!({ self.kind: { "matchLabels": match_labels } });
         let spec = json!({ "selector": selector, "template": self.template });
         Resource {
-            key: ResourceKey::new(GENERATOR, "", self.name),
+            key: ResourceKey::new(GENERATOR_KIND, "", self.name),
             labels: [].into(),
             spec: Bytes::from(spec.to_string()),
             created: Stamp::default(),
@@ -132,7 +132,7 @@ mod tests {
         Resource {
             key: ResourceKey::new("MeshService", "default", "backend"),
             spec: Bytes::from_static(b"{}"),
-            ..GENERATORS[0].resource()
+            ..GENERATORS[0].to_resource()
         }
     }
 
@@ -151,17 +151,17 @@ mod tests {
         );
         assert!(created.metadata.contains_key(CREATED_KEY));
         // An existing generator with the same name is not overwritten.
-        let existing = GENERATORS[1].resource();
+        let existing = GENERATORS[1].to_resource();
         let view = View::from_iter([service(), existing]);
         assert_eq!(reconcile(&view).proposal.changes.len(), 4);
     }
 
     #[test]
     fn default_generators_pass_admission() {
-        for generator in GENERATORS.iter().map(Generator::resource) {
+        for generator in GENERATORS.iter().map(Generator::to_resource) {
             let spec = std::str::from_utf8(&generator.spec).unwrap();
             let text = format!(
-                "type: {GENERATOR}\nname: {}\nspec: {spec}",
+                "type: {GENERATOR_KIND}\nname: {}\nspec: {spec}",
                 generator.key.name
             );
             let parsed = universal::parse(&text, "test").unwrap().remove(0).resource;

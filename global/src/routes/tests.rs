@@ -38,7 +38,7 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
         kind: "torii",
         ..Connection::default()
     };
-    shared.connected("east", connection);
+    shared.record_connect("east", connection);
     GlobalRouteState {
         node: "n1".to_owned(),
         store: Store::open(StoreConfig::single("n1", dir), None)
@@ -63,7 +63,7 @@ async fn propagation_stream_ends_when_wait_for_disconnected_proxy_expires() {
     let since = clock::now().as_millisecond() - 58_000;
     disconnected.proxies[0].connected = false;
     disconnected.proxies[0].disconnected_since_unix_ms = since.try_into().unwrap();
-    shared.report("east", disconnected);
+    shared.apply_report("east", disconnected);
     let lines = propagation_updates(Arc::new(state), 7).collect::<Vec<_>>();
     let lines = tokio::time::timeout(Duration::from_secs(30), lines).await;
     assert!(!lines.expect("the stream should end").is_empty());
@@ -83,10 +83,10 @@ async fn propagation_stream_reports_each_change_and_ends_when_all_proxies_ack() 
         line.map(|line| serde_json::from_slice::<serde_json::Value>(&line.unwrap()).unwrap())
     };
     assert_eq!(next().await.unwrap()["done"], false);
-    shared.report("east", report(7, true));
+    shared.apply_report("east", report(7, true));
     let waiting = next().await.unwrap();
     assert_eq!(waiting["zones"][0]["proxies"][0]["state"], "pending");
-    shared.report("east", report(7, false));
+    shared.apply_report("east", report(7, false));
     assert_eq!(next().await.unwrap()["done"], true);
     assert!(next().await.is_none());
     store.shutdown().await;

@@ -16,11 +16,14 @@ use torii_proto::torii::status::v1::{
 /// same data directory at the same address.
 ///
 /// Kuma zones have no instance ID and always count as the same, so their newest stream wins.
-pub(crate) fn is_same_instance(a: Option<&ZoneInstanceId>, other: Option<&ZoneInstanceId>) -> bool {
-    match (a, other) {
-        (Some(a), Some(other)) => {
-            a.instance == other.instance
-                || (&a.data_dir_id, a.address) == (&other.data_dir_id, other.address)
+pub(crate) fn is_same_instance(
+    left: Option<&ZoneInstanceId>,
+    right: Option<&ZoneInstanceId>,
+) -> bool {
+    match (left, right) {
+        (Some(left), Some(right)) => {
+            left.instance == right.instance
+                || (&left.data_dir_id, left.address) == (&right.data_dir_id, right.address)
         }
         (None, None) => true,
         _ => false,
@@ -57,14 +60,14 @@ pub(crate) struct Disconnect<'a> {
 /// A zone that is or was connected to this node.
 #[derive(Clone, Debug, Default)]
 struct LocalZone {
-    connection: u64,
+    connection_number: u64,
     state: ZoneState,
     /// The zone's latest NACK message, by resource type.
     nacks: BTreeMap<String, String>,
     /// Number of rejected connections from other zones with the same name.
     conflict_count: u64,
     /// Value of the change counter at the last change.
-    changed: u64,
+    changed_at: u64,
 }
 
 /// The status of all zones, both connected to this node and reported by other nodes.
@@ -72,7 +75,7 @@ struct LocalZone {
 pub(crate) struct StatusAggregate {
     local: BTreeMap<String, LocalZone>,
     /// Incremented on every change to `local`.
-    counter: u64,
+    change_counter: u64,
     remote: BTreeMap<String, BTreeMap<String, ZoneState>>,
     /// Whether the status stream from each peer is currently up.
     peer_connected: BTreeMap<String, bool>,
@@ -81,8 +84,8 @@ pub(crate) struct StatusAggregate {
 impl StatusAggregate {
     /// Records a new stream from a zone. Returns `false` and changes nothing if a newer stream was
     /// recorded first.
-    pub(crate) fn connected(&mut self, zone: &str, connection: Connection) -> bool {
-        let current = self.local.get(zone).map(|local| local.connection);
+    pub(crate) fn record_connect(&mut self, zone: &str, connection: Connection) -> bool {
+        let current = self.local.get(zone).map(|local| local.connection_number);
         if current.is_some_and(|newest| newest > connection.number) {
             return false;
         }
@@ -92,7 +95,7 @@ impl StatusAggregate {
             // obsolete.
             local.state.report = None;
         }
-        local.connection = connection.number;
+        local.connection_number = connection.number;
         connection.kind.clone_into(&mut local.state.kind);
         local.state.connected = true;
         local.state.authenticated = connection.authenticated;
@@ -177,13 +180,14 @@ impl StatusAggregate {
 
     /// Marks a zone as disconnected and keeps its last report, unless it has reconnected on a newer
     /// stream. Returns whether the state changed.
-    pub(crate) fn disconnected(
+    pub(crate) fn record_disconnect(
         &mut self,
         zone: &str,
         number: u64,
         disconnect: Disconnect<'_>,
     ) -> bool {
-        let current = |local: &LocalZone| local.connection == number && local.state.connected;
+        let current =
+            |local: &LocalZone| local.connection_number == number && local.state.connected;
         let was_current = self.local.get(zone).is_some_and(current);
         if was_current {
             self.zone_mut(zone).state.connected = false;
@@ -207,9 +211,9 @@ impl StatusAggregate {
     }
 
     /// Applies a report from a zone. A partial report updates only the proxies that it lists.
-    pub(crate) fn report(&mut self, zone: &str, report: ZoneReport) {
+    pub(crate) fn apply_report(&mut self, zone: &str, apply_report: ZoneReport) {
         let state = &mut self.zone_mut(zone).state;
-        state.report = Some(merge(state.report.take(), report));
+        state.report = Some(merge_reports(state.report.take(), apply_report));
     }
 
     /// Applies a status update from another node.
@@ -226,7 +230,7 @@ impl StatusAggregate {
 
     /// Records that the status stream from `node` is down. Its zones are unknown until a node
     /// reports them again.
-    pub(crate) fn peer_lost(&mut self, node: &str) {
+    pub(crate) fn record_peer_disconnect(&mut self, node: &str) {
         self.remote.remove(node);
         self.peer_connected.insert(node.to_owned(), false);
     }
@@ -245,9 +249,12 @@ impl StatusAggregate {
     /// Returns the current change counter and the local zones that changed after `counter`. A
     /// `counter` of 0 selects all of them.
     pub(crate) fn local_changes_since(&self, counter: u64) -> (u64, Vec<ZoneState>) {
-        let changed = self.local.values().filter(|local| local.changed > counter);
+        let changed = self
+            .local
+            .values()
+            .filter(|local| local.changed_at > counter);
         (
-            self.counter,
+            self.change_counter,
             changed.map(LocalZone::to_zone_state).collect(),
         )
     }
@@ -303,9 +310,9 @@ impl StatusAggregate {
     }
 
     fn zone_mut(&mut self, zone: &str) -> &mut LocalZone {
-        self.counter += 1;
+        self.change_counter += 1;
         let local = self.local.entry(zone.to_owned()).or_default();
-        local.changed = self.counter;
+        local.changed_at = self.change_counter;
         zone.clone_into(&mut local.state.zone);
         local
     }
@@ -319,7 +326,7 @@ impl LocalZone {
             let location: Result<ZoneInstanceId, _> = state.process.parse();
             let location = location.map_or_else(
                 |_| "at an unknown address".to_owned(),
-                |it| format!("at {}", it.address),
+                |instance| format!("at {}", instance.address),
             );
             let problem = Problem {
                 kind: "Zone".to_owned(),
@@ -353,8 +360,8 @@ fn precedence(state: &ZoneState) -> (bool, u64) {
     (state.connected, state.connected_at_unix_ms)
 }
 
-fn merge(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
-    new.proxies.sort_by(|a, other| a.id.cmp(&other.id));
+fn merge_reports(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
+    new.proxies.sort_by(|left, right| left.id.cmp(&right.id));
     let Some(existing) = existing.filter(|_| !new.full) else {
         return new;
     };
@@ -364,14 +371,14 @@ fn merge(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
         proxies.binary_search_by(|proxy| proxy.id.as_str().cmp(id))
     };
     for id in &new.removed {
-        if let Ok(at) = find(&proxies, id) {
-            proxies.remove(at);
+        if let Ok(index) = find(&proxies, id) {
+            proxies.remove(index);
         }
     }
     for proxy in new.proxies {
         match find(&proxies, &proxy.id) {
-            Ok(at) => proxies[at] = proxy,
-            Err(at) => proxies.insert(at, proxy),
+            Ok(index) => proxies[index] = proxy,
+            Err(index) => proxies.insert(index, proxy),
         }
     }
     new.proxies = proxies;

@@ -57,12 +57,12 @@ impl SharedStatus {
     }
 
     /// Records that a zone opened a stream to this node.
-    pub(crate) fn connected(&self, zone: &str, connection: Connection) {
+    pub(crate) fn record_connect(&self, zone: &str, connection: Connection) {
         self.update_local(|aggregate| {
             // Update the metric under the lock, so that the disconnect of the previous stream
             // cannot clear it afterward.
             let token = connection.token;
-            let is_newest = aggregate.connected(zone, connection);
+            let is_newest = aggregate.record_connect(zone, connection);
             if let Some(token) = token.filter(|_| is_newest) {
                 expiry::record_zone_token(zone, &token);
             }
@@ -71,9 +71,9 @@ impl SharedStatus {
     }
 
     /// Records that a zone's connection to this node ended.
-    pub(crate) fn disconnected(&self, zone: &str, number: u64, reason: &str) {
+    pub(crate) fn record_disconnect(&self, zone: &str, number: u64, reason: &str) {
         self.update_local(|aggregate| {
-            let was_current = aggregate.disconnected(zone, number, disconnect_now(reason));
+            let was_current = aggregate.record_disconnect(zone, number, disconnect_now(reason));
             if was_current {
                 expiry::clear_zone_token(zone);
             }
@@ -125,9 +125,9 @@ impl SharedStatus {
     }
 
     /// Applies a status report from a zone.
-    pub(crate) fn report(&self, zone: &str, report: ZoneReport) {
+    pub(crate) fn apply_report(&self, zone: &str, apply_report: ZoneReport) {
         self.update_local(|aggregate| {
-            aggregate.report(zone, report);
+            aggregate.apply_report(zone, apply_report);
             true
         });
     }
@@ -180,7 +180,7 @@ impl SharedStatus {
     }
 
     /// Returns a receiver that is notified when the status of any zone changes, on any node.
-    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
@@ -191,7 +191,7 @@ impl SharedStatus {
             if let Err(error) = self.stream_from_peer(&member, &dialer, &mut backoff).await {
                 tracing::debug!(node = %member.name, %error, "peer status stream failed");
             }
-            self.update(|aggregate| aggregate.peer_lost(&member.name));
+            self.update(|aggregate| aggregate.record_peer_disconnect(&member.name));
             backoff.wait().await;
         }
     }
@@ -310,7 +310,7 @@ mod tests {
                 }),
                 ..Connection::default()
             };
-            shared.connected("wanderer", connection);
+            shared.record_connect("wanderer", connection);
         };
         let exported = || {
             let text = metrics.render();
@@ -320,9 +320,9 @@ mod tests {
         };
         connect_with_expiry(1000);
         connect_with_expiry(2000);
-        shared.disconnected("wanderer", 1000, "superseded by a newer stream");
+        shared.record_disconnect("wanderer", 1000, "superseded by a newer stream");
         assert_eq!(exported(), Some(2000.0));
-        shared.disconnected("wanderer", 2000, "moved to another node");
+        shared.record_disconnect("wanderer", 2000, "moved to another node");
         assert!(exported().is_some_and(f64::is_nan), "{:?}", exported());
     }
 }

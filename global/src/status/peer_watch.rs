@@ -21,7 +21,7 @@ pub(crate) async fn watch_peers(store: Store, shared: SharedStatus, dialer: Dial
         let others = membership
             .nodes
             .iter()
-            .filter(|node| node.id != membership.this);
+            .filter(|node| node.id != membership.local_id);
         let desired: BTreeSet<(String, String)> = others
             .filter(|node| !shared.is_local_node(&node.name))
             .map(|node| (node.name.clone(), node.address.clone()))

@@ -46,7 +46,7 @@ impl ProxyQuerySource for ZoneQueryRouter {
                 } => (mesh, proxy),
                 _ => {
                     let zones = match zone {
-                        Some(zone) => vec![self.zone(zone)?],
+                        Some(zone) => vec![self.find_zone(zone)?],
                         None => self.zones_with_proxies(),
                     };
                     return self.query_first_match(&zones, &subject).await;
@@ -129,7 +129,7 @@ fn with_zone_local_name(subject: Subject, name: &str) -> Subject {
 
 impl ZoneQueryRouter {
     /// Looks up a zone by name.
-    fn zone(&self, name: &str) -> Result<ReportedZone, Problem> {
+    fn find_zone(&self, name: &str) -> Result<ReportedZone, Problem> {
         let found = self.zones().into_iter().find(|zone| zone.name == name);
         found.ok_or_else(|| {
             let detail = format!("zone {name} not found; run `torii get zones` to list zones");
@@ -160,7 +160,7 @@ impl ZoneQueryRouter {
                 format!("{key} not found{location}; run `torii get {plural}` to list them");
             return Err(Problem::new(StatusCode::NOT_FOUND, ERROR_TITLE, detail));
         };
-        let zone = self.zone(dataplane.label(label::ZONE).unwrap_or_default())?;
+        let zone = self.find_zone(dataplane.label(label::ZONE).unwrap_or_default())?;
         let query = new_query(with_zone_local_name(
             subject,
             &name_in_zone(dataplane, &zone.kind),

@@ -32,7 +32,7 @@ pub(crate) struct AuthenticatedZone {
 
 impl AuthenticatedZone {
     /// Returns whether the zone authenticated with a token.
-    pub(crate) fn authenticated(&self) -> bool {
+    pub(crate) fn has_token(&self) -> bool {
         self.principal.has_token()
     }
 
@@ -68,7 +68,7 @@ impl Authenticator for KdsServerState {
         let now = clock::now();
         let zone_auth = authenticate_zone(&metadata, from, &self.allowlist, &keys, now);
         zone_auth.map_err(|rejection| {
-            if let Some(zone) = zone_of_lapsed_token(&metadata, &rejection) {
+            if let Some(zone) = zone_of_expired_or_revoked_token(&metadata, &rejection) {
                 self.shared.record_rejection(&zone, &rejection.to_string());
             }
             Box::new(AuthnRejection {
@@ -153,7 +153,10 @@ impl ZoneAuthError {
 
 /// Returns the zone named in an expired or revoked token. These are the only rejected clients whose
 /// identity is known.
-fn zone_of_lapsed_token(metadata: &MetadataMap, rejection: &ZoneAuthError) -> Option<String> {
+fn zone_of_expired_or_revoked_token(
+    metadata: &MetadataMap,
+    rejection: &ZoneAuthError,
+) -> Option<String> {
     // These errors occur only after the signature has been verified.
     let ZoneAuthError::Token {
         error: TokenError::Expired { .. } | TokenError::Revoked { .. },

@@ -18,8 +18,8 @@ use torii_store::{Batch, View};
 /// the cache.
 const MAX_CACHED_BATCHES: usize = 32;
 
-type Sets = BTreeMap<KindName, Vec<Arc<SyncEntry>>>;
-type Types = BTreeMap<KindName, Changes>;
+type EntriesByKind = BTreeMap<KindName, Vec<Arc<SyncEntry>>>;
+type ChangesByKind = BTreeMap<KindName, Changes>;
 
 /// Identifies a snapshot or batch by variant, epoch and revision.
 type CacheKey = (Variant, u64, Revision);
@@ -33,8 +33,8 @@ pub(crate) struct Encoder(Arc<EncodeCache>);
 #[derive(Debug, Default)]
 struct EncodeCache {
     /// The latest snapshot of each variant.
-    snapshots: Mutex<BTreeMap<Variant, (CacheKey, Sets)>>,
-    batches: Mutex<VecDeque<(CacheKey, Types)>>,
+    snapshots: Mutex<BTreeMap<Variant, (CacheKey, EntriesByKind)>>,
+    batches: Mutex<VecDeque<(CacheKey, ChangesByKind)>>,
 }
 
 impl Encoder {
@@ -68,7 +68,7 @@ impl Encoder {
         let types = match cached {
             Some((_, types)) => types.clone(),
             None => {
-                let types = encode(&scope(variant), batch);
+                let types = encode_batch(&scope(variant), batch);
                 if batches.len() == MAX_CACHED_BATCHES {
                     batches.pop_front();
                 }
@@ -122,7 +122,7 @@ fn public_key(private: &[u8]) -> Option<Vec<u8>> {
     key.public_pem().ok().map(String::into_bytes)
 }
 
-fn encode(scope: &SyncScope, batch: &Batch) -> Types {
+fn encode_batch(scope: &SyncScope, batch: &Batch) -> ChangesByKind {
     let changes = batch.changes.iter();
     scope.changes(changes.map(|change| (change.before.as_deref(), change.after.as_ref())))
 }

@@ -19,7 +19,7 @@ use super::checkpoint_throttle::CheckpointThrottle;
 use super::latency::SyncLatency;
 use super::recovery;
 use super::registry::StreamRegistration;
-use super::session::{ensure_zone, is_new, run_until_closed};
+use super::session::{ensure_zone, is_new_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::zone_type;
 use super::zone_view::ZoneView;
@@ -40,17 +40,17 @@ pub(super) async fn serve(
     queue: mpsc::Sender<sender::SenderResponse>,
     status_tx: oneshot::Sender<Status>,
 ) {
-    let streaming = send(&zones, &client, &registration, requests, queue);
+    let streaming = run_stream(&zones, &client, &registration, requests, queue);
     let status = Box::pin(run_until_closed(&zones, &client, &registration, streaming)).await;
     zones
         .shared
-        .disconnected(&client.zone, registration.number(), status.message());
+        .record_disconnect(&client.zone, registration.number(), status.message());
     tracing::info!(zone = %client.zone, reason = status.message(), "global-to-zone stream closed");
     // The client may have disconnected already.
     let _ = status_tx.send(status);
 }
 
-async fn send(
+async fn run_stream(
     zones: &KdsServerState,
     client: &AuthenticatedZone,
     registration: &StreamRegistration,
@@ -67,9 +67,9 @@ async fn send(
     if let Err(status) = zone_type::admit(zones, client, peer.variant()).await {
         return status;
     }
-    let connection = connection(client, registration, &peer);
+    let connection = describe_connection(client, registration, &peer);
     tracing::info!(zone = %client.zone, kind = connection.kind, version = %peer.version, "zone connected");
-    zones.shared.connected(&client.zone, connection);
+    zones.shared.record_connect(&client.zone, connection);
 
     let (events_tx, events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let sender = Sender::new(sender::SenderConfig {
@@ -79,12 +79,12 @@ async fn send(
         // linearizable read prevents sending stale state.
         min_checkpoint: None,
         limits: sender::MessageLimits {
-            message: peer.message_limit(),
+            max_message_bytes: peer.message_limit(),
             ..sender::MessageLimits::default()
         },
         initial_sync: if peer.torii {
             InitialSyncMode::Chunked
-        } else if is_new(zones, &client.zone) {
+        } else if is_new_zone(zones, &client.zone) {
             InitialSyncMode::Deltas
         } else {
             InitialSyncMode::SingleMessage
@@ -106,7 +106,7 @@ async fn send(
     }
 }
 
-fn connection(
+fn describe_connection(
     client: &AuthenticatedZone,
     registration: &StreamRegistration,
     peer: &KdsPeer,
@@ -115,7 +115,7 @@ fn connection(
         number: registration.number(),
         kind: if peer.torii { "torii" } else { "kuma" },
         version: peer.version.clone(),
-        authenticated: client.authenticated(),
+        authenticated: client.has_token(),
         at_unix_ms: u64::try_from(clock::now().as_millisecond()).unwrap_or_default(),
         process: client.headers.process.clone(),
         token: client.principal.validity(),
@@ -233,9 +233,9 @@ impl ActionObserver<'_> {
             SenderAction::Acknowledged {
                 type_name,
                 checkpoint,
-                all_accepted: is_whole,
+                all_accepted,
             } => {
-                if is_whole {
+                if all_accepted {
                     self.retries.remove(&type_name);
                     zones.shared.record_ack(zone, type_name.as_str());
                 }

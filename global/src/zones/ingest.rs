@@ -55,7 +55,7 @@ pub(super) fn plan(
         }
         // Apply upserts after removals. If both map to the same stored key, the resource must stay.
         for resource in change.upserts.values() {
-            match upsert(view, zone, origin, resource) {
+            match plan_upsert(view, zone, origin, resource) {
                 Ok((key, Some(change))) => {
                     changes.insert(key, change);
                 }
@@ -66,8 +66,8 @@ pub(super) fn plan(
             }
         }
     }
-    // Record placements with the Dataplanes, so that the state shows that the zone needs a mesh's
-    // keys before it asks for them.
+    // Record the mesh placements in the same commit as the Dataplanes, so that the stored state
+    // already shows that the zone needs a mesh's keys before the zone asks for them.
     let dataplane = KindName::new(Dataplane::DESCRIPTOR.name);
     let proxies = transaction.types.get(&dataplane);
     let proxies = proxies
@@ -77,25 +77,25 @@ pub(super) fn plan(
     for change in mesh_placement::place_for_dataplanes(view, meshes, zone) {
         changes.insert(change.key.clone(), change);
     }
-    // The first resource of a kind that is forwarded between zones makes the global set of that
-    // kind authoritative.
+    // Mark a kind that is forwarded between zones as in use when its first resource arrives. From
+    // then on, this control plane's set of that kind is authoritative, even if it is empty.
     let forwarded = transaction.types.iter().filter_map(|(kind, change)| {
         let kind = &registry::by_name(kind.as_str())?.descriptor;
         let has_upserts = kind.sync.is_forwarded() && !change.upserts.is_empty();
         has_upserts
-            .then(|| system_change::in_use(view, kind))
+            .then(|| system_change::mark_in_use(view, kind))
             .flatten()
     });
     let metadata = forwarded.chain(extra_metadata).collect();
     IngestPlan {
-        proposals: system_change::proposals(changes.into_values().collect(), metadata),
+        proposals: system_change::split_into_proposals(changes.into_values().collect(), metadata),
         rejected,
     }
 }
 
 /// Returns the key under which a resource is stored, and the change that stores it unless it is
 /// unchanged.
-fn upsert(
+fn plan_upsert(
     view: &View,
     zone: &str,
     origin: &SyncOrigin,
@@ -147,9 +147,10 @@ fn enforce_mesh_scope(view: &View, zone: &str, resource: &mut Resource) -> bool 
         && !spec
             .available_services
             .iter()
-            .all(|it| is_in_scope(&it.mesh))
+            .all(|service| is_in_scope(&service.mesh))
     {
-        spec.available_services.retain(|it| is_in_scope(&it.mesh));
+        spec.available_services
+            .retain(|service| is_in_scope(&service.mesh));
         resource.spec = spec.encode_to_vec().into();
     }
     is_in_scope(&resource.key.mesh)
@@ -158,7 +159,11 @@ fn enforce_mesh_scope(view: &View, zone: &str, resource: &mut Resource) -> bool 
 /// Returns whether users of the global control plane could want this name: they can write the same
 /// kind, and the name is not the zone's hashed name.
 fn may_collide_with_global(resource: &Resource, zone: &str, origin: &SyncOrigin) -> bool {
-    let SyncOrigin::Zone { prefix: false, .. } = origin else {
+    let SyncOrigin::Zone {
+        prefix_names: false,
+        ..
+    } = origin
+    else {
         return false;
     };
     let key = &resource.key;

@@ -133,14 +133,14 @@ pub(super) async fn serve<P: QueryProtocol>(
     let stream = zones
         .query_streams
         .open(&client.zone, registration.number());
-    let streaming = exchange::<P>(stream, responses, requests);
+    let streaming = relay_queries::<P>(stream, responses, requests);
     let status = run_until_closed(&zones, &client, &registration, streaming).await;
     tracing::debug!(zone = %client.zone, reason = status.message(), "query stream closed");
     // The client may have disconnected already.
     let _ = status_tx.send(status);
 }
 
-async fn exchange<P: QueryProtocol>(
+async fn relay_queries<P: QueryProtocol>(
     mut stream: ZoneQueryStream,
     mut responses: Streaming<P::Response>,
     requests: mpsc::Sender<P::Request>,

@@ -43,7 +43,7 @@ pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, Vec<A
     }
     let origin = SyncOrigin::Zone {
         zone: Arc::from(zone),
-        prefix: false,
+        prefix_names: false,
     };
     for resource in view.iter().filter(|resource| origin.owns(resource)) {
         let name = resource.display_name();

@@ -62,9 +62,12 @@ impl ZoneRegistry {
         let close_signal = CloseSignal::new("");
         let key = (zone.to_owned(), direction);
         let mut state = self.lock();
-        let all =
+        let zone_range =
             (zone.to_owned(), Direction::GlobalToZone)..=(zone.to_owned(), Direction::Queries);
-        let mut registered = state.1.range(all).map(|(_, (_, _, registered))| registered);
+        let mut registered = state
+            .1
+            .range(zone_range)
+            .map(|(_, (_, _, registered))| registered);
         if let Some(other) =
             registered.find(|registered| !is_same_instance(registered.as_ref(), caller.as_ref()))
         {
@@ -150,12 +153,12 @@ mod tests {
         let east = caller("i", "f", "10.0.0.1");
         let register = |zone, direction| registry.register(zone, direction, east.clone()).unwrap();
         let first = register("east", Direction::GlobalToZone);
-        let up = register("east", Direction::ZoneToGlobal);
+        let zone_to_global = register("east", Direction::ZoneToGlobal);
         let west = register("west", Direction::GlobalToZone);
         let second = register("east", Direction::GlobalToZone);
         let close_reason = |registration: &StreamRegistration| *registration.close_signal.borrow();
         assert_eq!(close_reason(&first), SUPERSEDED);
-        for registration in [&up, &west, &second] {
+        for registration in [&zone_to_global, &west, &second] {
             assert_eq!(close_reason(registration), "");
         }
         assert!(first.number() < second.number());

@@ -80,7 +80,7 @@ impl ExcludedResources {
         }
         let next = next.unwrap_or_else(|| required.clone());
         let mut secrets = view.list(Secret::DESCRIPTOR.name);
-        let differs = secrets.any(|secret| {
+        let needs_snapshot = secrets.any(|secret| {
             let key = WireKey::new(&secret.key.mesh, &secret.key.name);
             secret.created.revision != batch.revision
                 && required.excludes(&key) != next.excludes(&key)
@@ -88,9 +88,9 @@ impl ExcludedResources {
         *required = next;
         let stripped =
             strip_keys::stripped_meshes(view, &scope(variant), |mesh| required.is_placed(mesh));
-        let differs = differs || !stripped.keys().eq(self.stripped.keys());
+        let needs_snapshot = needs_snapshot || !stripped.keys().eq(self.stripped.keys());
         self.stripped = stripped;
-        differs
+        needs_snapshot
     }
 
     /// Removes the excluded entries of `kind`, and replaces Meshes with their stripped form where

@@ -84,7 +84,7 @@ impl RequiredSecrets {
         let depends_on_other_kinds = !other_zones_only.is_empty();
         let meshes: BTreeSet<String> = other_zones_only
             .iter()
-            .map(|it| it.mesh.to_string())
+            .map(|secret| secret.mesh.to_string())
             .collect();
         for mesh in meshes {
             for other in non_gateway_referrers(view, &mesh) {
@@ -140,16 +140,16 @@ impl RequiredSecrets {
     }
 
     fn may_change_with(&self, batch: &Batch) -> bool {
-        let always = [MeshGateway::DESCRIPTOR.name, Mesh::DESCRIPTOR.name];
+        let always_relevant = [MeshGateway::DESCRIPTOR.name, Mesh::DESCRIPTOR.name];
         let mut changes = batch.changes.iter();
         changes.any(|change| {
             let kind = change.key.kind.as_str();
-            let is_relevant = always.contains(&kind)
+            let is_relevant = always_relevant.contains(&kind)
                 || self.depends_on_other_kinds && may_reference_secrets(kind);
             let names = |resource: &Option<_>| -> BTreeMap<String, SecretConsumers> {
                 let resource: Option<&std::sync::Arc<Resource>> = resource.as_ref();
                 resource
-                    .map(|it| referenced_secrets(it))
+                    .map(|resource| referenced_secrets(resource))
                     .unwrap_or_default()
             };
             is_relevant && names(&change.before) != names(&change.after)

@@ -55,7 +55,7 @@ pub(crate) fn withheld_secret_problems(view: &View) -> Vec<ReportedProblem> {
     let mut exclusions = ExclusionCache::default();
     let mut problems = Vec::new();
     let gateways = view.list(MeshGateway::DESCRIPTOR.name);
-    for gateway in gateways.filter(|it| it.label(label::ORIGIN) == Some("zone")) {
+    for gateway in gateways.filter(|resource| resource.label(label::ORIGIN) == Some("zone")) {
         let Some(zone) = gateway.label(label::ZONE) else {
             continue;
         };

@@ -64,15 +64,15 @@ impl KdsServerState {
         let address = |process: Option<&ZoneInstanceId>| {
             process.map_or_else(
                 || "an unknown address".to_owned(),
-                |it| it.address.to_string(),
+                |instance| instance.address.to_string(),
             )
         };
-        let (here, there) = (address(process), address(existing.as_ref()));
-        if self.shared.record_name_conflict(zone, &here) {
-            tracing::warn!(%zone, address = %here, connected_address = %there, "rejected zone with duplicate name");
+        let (rejected_address, connected_address) = (address(process), address(existing.as_ref()));
+        if self.shared.record_name_conflict(zone, &rejected_address) {
+            tracing::warn!(%zone, address = %rejected_address, connected_address = %connected_address, "rejected zone with duplicate name");
         }
         Err(name_conflict_status(format!(
-            "another zone named {zone} is already connected from {there}. Give the zone at {here} its own name and token, or stop the other zone first if this one replaces it"
+            "another zone named {zone} is already connected from {connected_address}. Give the zone at {rejected_address} its own name and token, or stop the other zone first if this one replaces it"
         )))
     }
 }
@@ -148,7 +148,7 @@ impl KDSSyncService for KdsServerState {
             queue,
             status_tx,
         ));
-        let responses = driver::responses(responses, "global".to_owned());
+        let responses = driver::encode_responses(responses, "global".to_owned());
         Ok(Response::new(Box::pin(driver::with_close_status(
             responses, status_rx,
         ))))
@@ -172,7 +172,7 @@ impl KDSSyncService for KdsServerState {
             queue,
             status_tx,
         ));
-        let requests = driver::requests(requests, node);
+        let requests = driver::encode_requests(requests, node);
         Ok(Response::new(Box::pin(driver::with_close_status(
             requests, status_rx,
         ))))

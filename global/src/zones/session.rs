@@ -48,7 +48,7 @@ pub(super) async fn ensure_zone(zones: &KdsServerState, name: &str) -> Result<()
 
 /// Returns whether the zone has just connected for the first time, and so has no resources from
 /// this global control plane.
-pub(super) fn is_new(zones: &KdsServerState, name: &str) -> bool {
+pub(super) fn is_new_zone(zones: &KdsServerState, name: &str) -> bool {
     let key = ResourceKey::of::<Zone>("", name);
     let view = zones.store.view();
     view.get(&key)

@@ -42,7 +42,7 @@ async fn receive(
             Err(status) => return status,
         };
         let sequence = report.sequence;
-        zones.shared.report(&client.zone, report);
+        zones.shared.apply_report(&client.zone, report);
         if acks.send(ReportAck { sequence }).await.is_err() {
             return Status::unavailable("the zone stopped reading acknowledgments");
         }

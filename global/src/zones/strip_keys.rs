@@ -25,14 +25,14 @@ pub(super) fn stripped_meshes(
 ) -> BTreeMap<String, Arc<SyncEntry>> {
     let meshes = view.list(Mesh::DESCRIPTOR.name);
     let unplaced = meshes.filter(|mesh| !is_placed(&mesh.key.name));
-    let stripped = unplaced.filter_map(|mesh| scope.entry(&without_key(mesh)?));
+    let stripped = unplaced.filter_map(|mesh| scope.entry(&without_inline_keys(mesh)?));
     stripped
         .map(|entry| (entry.key.name.to_string(), Arc::new(entry)))
         .collect()
 }
 
 /// Returns a copy of the Mesh without private keys, or `None` if it has none.
-fn without_key(mesh: &Resource) -> Option<Resource> {
+fn without_inline_keys(mesh: &Resource) -> Option<Resource> {
     let mut spec = mesh.decode::<Mesh>().ok()?;
     let mut found = false;
     let backends = spec.mtls.iter_mut().flat_map(|mtls| &mut mtls.backends);
@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn inline_key_is_stripped_and_certificate_is_kept() {
         for inline in ["inlineString: PRIVATE", "inline: UFJJVkFURQ=="] {
-            let stripped = without_key(&mesh(inline)).unwrap();
+            let stripped = without_inline_keys(&mesh(inline)).unwrap();
             let spec = stripped.decode::<Mesh>().unwrap();
             assert!(!format!("{spec:?}").contains("PRIVATE"));
             assert!(!format!("{spec:?}").contains("UFJJVkFURQ"));
@@ -88,6 +88,6 @@ mod tests {
             );
             assert_eq!(ca.key.to_string(), format!("Secret m/{PLACEHOLDER_SECRET}"));
         }
-        assert_eq!(without_key(&mesh("secret: ca")), None);
+        assert_eq!(without_inline_keys(&mesh("secret: ca")), None);
     }
 }

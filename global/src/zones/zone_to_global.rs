@@ -64,7 +64,7 @@ async fn receive(
     }
     let origin = SyncOrigin::Zone {
         zone: Arc::from(client.zone.as_str()),
-        prefix: !client.headers.hash_suffix,
+        prefix_names: !client.headers.hash_suffix,
     };
     let view = match zones.store.linearizable().await {
         Ok(view) => view,

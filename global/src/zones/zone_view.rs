@@ -51,8 +51,8 @@ impl ZoneView {
         }
     }
 
-    /// Does the same for a batch that has already been passed to
-    /// [`apply_batch`](Self::apply_batch).
+    /// Like [`adapt_snapshot`](Self::adapt_snapshot), for the changes of a batch that has already
+    /// been passed to [`apply_batch`](Self::apply_batch).
     pub(super) fn adapt_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
         self.remote_zones.filter_changes(changed);
         for (kind, changes) in &mut changed.types {

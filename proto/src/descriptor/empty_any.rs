@@ -5,7 +5,9 @@
 //! therefore substituted during conversion to and from JSON.
 
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, Value as Held};
+use prost_reflect::{
+    DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, Value as ReflectValue,
+};
 use serde_json::{Value, json};
 
 use super::walk::{self, ANY};
@@ -27,7 +29,10 @@ pub(super) fn insert_placeholders(message: &mut DynamicMessage) -> bool {
         return any_exhaustive(fields.map(|(_, value)| insert_placeholders_in_value(value)));
     }
     if type_url(message).is_empty() {
-        message.set_field_by_name("type_url", Held::String(PLACEHOLDER_TYPE_URL.to_owned()));
+        message.set_field_by_name(
+            "type_url",
+            ReflectValue::String(PLACEHOLDER_TYPE_URL.to_owned()),
+        );
         return true;
     }
     let Some(mut inner) = walk::unpack_any(message) else {
@@ -35,16 +40,18 @@ pub(super) fn insert_placeholders(message: &mut DynamicMessage) -> bool {
     };
     let found = insert_placeholders(&mut inner);
     if found {
-        message.set_field_by_name("value", Held::Bytes(inner.encode_to_vec().into()));
+        message.set_field_by_name("value", ReflectValue::Bytes(inner.encode_to_vec().into()));
     }
     found
 }
 
-fn insert_placeholders_in_value(value: &mut Held) -> bool {
+fn insert_placeholders_in_value(value: &mut ReflectValue) -> bool {
     match value {
-        Held::Message(message) => insert_placeholders(message),
-        Held::List(items) => any_exhaustive(items.iter_mut().map(insert_placeholders_in_value)),
-        Held::Map(entries) => {
+        ReflectValue::Message(message) => insert_placeholders(message),
+        ReflectValue::List(items) => {
+            any_exhaustive(items.iter_mut().map(insert_placeholders_in_value))
+        }
+        ReflectValue::Map(entries) => {
             any_exhaustive(entries.values_mut().map(insert_placeholders_in_value))
         }
         _ => false,

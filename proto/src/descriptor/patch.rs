@@ -1,6 +1,8 @@
 //! Merge patches for protobuf messages. Only the fields that the patch mentions are changed.
 
-use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _, Value as Held};
+use prost_reflect::{
+    DynamicMessage, MessageDescriptor, ReflectMessage as _, Value as ReflectValue,
+};
 use serde_json::Value;
 
 use super::{DescriptorError, canonical, decode_as, deserialize_json, find_descriptor};
@@ -30,7 +32,7 @@ impl Patch {
     pub fn from_json(type_url: &str, json: Value) -> Result<Self, DescriptorError> {
         Ok(Self {
             message: deserialize_json(find_descriptor(type_url)?, &json)?,
-            json: json,
+            json,
         })
     }
 
@@ -77,13 +79,13 @@ fn merge_field(
         return present;
     }
     match &*patch.get_field(&field) {
-        Held::List(items) => {
+        ReflectValue::List(items) => {
             if let Some(list) = base.get_field_mut(&field).as_list_mut() {
                 list.extend(items.iter().cloned());
             }
             true
         }
-        Held::Map(entries) => {
+        ReflectValue::Map(entries) => {
             let Some(map) = base.get_field_mut(&field).as_map_mut() else {
                 return false;
             };
@@ -91,11 +93,11 @@ fn merge_field(
                 map.insert(key.clone(), value.clone()).as_ref() != Some(value) || changed
             })
         }
-        Held::Message(inner) if present && is_struct(inner) => {
+        ReflectValue::Message(inner) if present && is_struct(inner) => {
             let existing = base.get_field_mut(&field).as_message_mut();
             existing.is_some_and(|existing| merge_struct(existing, inner))
         }
-        Held::Message(inner) if present && !is_well_known(inner) => {
+        ReflectValue::Message(inner) if present && !is_well_known(inner) => {
             let existing = base.get_field_mut(&field).as_message_mut();
             existing.is_some_and(|existing| merge(existing, inner, json))
         }

@@ -5,8 +5,9 @@ use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind;
 
 /// Feature advertised by an agent that reads access logs from a named pipe.
-const FEATURE: &str = "feature-tcp-accesslog-via-named-pipe";
-/// Maximum path length without the extension. Unix socket paths must be shorter than 108 bytes.
+const NAMED_PIPE_FEATURE: &str = "feature-tcp-accesslog-via-named-pipe";
+/// Maximum path length without the `.sock` extension. `kuma-dp` truncates its paths to this length
+/// to stay below the 108-byte limit for Unix socket paths.
 const MAX_STEM_LEN: usize = 98;
 
 /// Returns the path that `kuma-dp` uses for the access log pipe (formerly a socket) in `dir`, or in
@@ -29,7 +30,7 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Option<
     let Some(Kind::ListValue(features)) = metadata.fields.get("features")?.kind.as_ref() else {
         return None;
     };
-    let feature = Kind::StringValue(FEATURE.to_owned());
+    let feature = Kind::StringValue(NAMED_PIPE_FEATURE.to_owned());
     if !features
         .values
         .iter()
@@ -98,13 +99,16 @@ mod tests {
     fn path_is_reported_path_or_derived_from_workdir() {
         let reported = "/a/kuma-al-gw.one-default.sock";
         let both = [("accessLogSocketPath", reported), ("workdir", "/w")];
-        assert_eq!(pipe(&[FEATURE], &both).as_deref(), Some(reported));
         assert_eq!(
-            pipe(&["feature-delta-grpc", FEATURE], &both[1..]).as_deref(),
+            pipe(&[NAMED_PIPE_FEATURE], &both).as_deref(),
+            Some(reported)
+        );
+        assert_eq!(
+            pipe(&["feature-delta-grpc", NAMED_PIPE_FEATURE], &both[1..]).as_deref(),
             Some("/w/kuma-al-gw.one-default.sock")
         );
         assert_eq!(
-            pipe(&[FEATURE], &[]).as_deref(),
+            pipe(&[NAMED_PIPE_FEATURE], &[]).as_deref(),
             Some("/tmp/kuma-al-gw.one-default.sock")
         );
     }
@@ -121,13 +125,13 @@ mod tests {
             "/a/kuma-al-gw.sock",
         ] {
             assert_eq!(
-                pipe(&[FEATURE], &[("accessLogSocketPath", path)]),
+                pipe(&[NAMED_PIPE_FEATURE], &[("accessLogSocketPath", path)]),
                 None,
                 "{path}"
             );
         }
         let long = access_log_path(&format!("/{}", "w".repeat(80)), "gw.one", "default");
-        let reported = pipe(&[FEATURE], &[("accessLogSocketPath", &long)]);
+        let reported = pipe(&[NAMED_PIPE_FEATURE], &[("accessLogSocketPath", &long)]);
         assert_eq!(
             reported,
             Some(long),
@@ -141,7 +145,7 @@ mod tests {
         assert_eq!(from_metadata("default.gw", Some(&Struct::default())), None);
         assert_eq!(from_metadata("default.gw", None), None);
         assert_eq!(
-            from_metadata("no-mesh", Some(&metadata(&[FEATURE], &[]))),
+            from_metadata("no-mesh", Some(&metadata(&[NAMED_PIPE_FEATURE], &[]))),
             None
         );
     }

@@ -6,7 +6,7 @@ use torii_proto::envoy::config::core::v3::{ControlPlane, Node};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_render::{TypeUrl, XdsResource};
 
-use crate::frames::{FrameWriter, Framed, field_len};
+use crate::frames::{FrameWriter, FramedMessage, field_len};
 use crate::message::{Acknowledgement, SessionRequest, SessionResponse};
 use crate::session::XdsVariant;
 use crate::stream::XdsProtocol;
@@ -27,7 +27,7 @@ impl XdsProtocol for Delta {
         message.node.take()
     }
 
-    fn request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest {
+    fn decode_request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest {
         SessionRequest {
             type_url,
             subscribe: message.resource_names_subscribe,
@@ -40,7 +40,7 @@ impl XdsProtocol for Delta {
         }
     }
 
-    fn response(&mut self, response: SessionResponse, identifier: &str) -> Framed {
+    fn encode_response(&mut self, response: SessionResponse, identifier: &str) -> FramedMessage {
         let head = DeltaDiscoveryResponse {
             removed_resources: response.removals.iter().map(ToString::to_string).collect(),
             type_url: response.type_url.as_str().to_owned(),
@@ -143,12 +143,12 @@ mod tests {
             removals: vec![Arc::from("gone"), Arc::from("away")],
             full_set: None,
         };
-        let framed = Delta.response(response, "zone");
+        let framed = Delta.encode_response(response, "zone");
         let decoded = DeltaDiscoveryResponse::decode(framed.message()).unwrap();
-        let resources = upserts.iter().map(|part| Resource {
-            name: part.name.clone(),
-            version: part.version.to_string(),
-            resource: Some(part.to_any(TypeUrl::Route)),
+        let resources = upserts.iter().map(|resource| Resource {
+            name: resource.name.clone(),
+            version: resource.version.to_string(),
+            resource: Some(resource.to_any(TypeUrl::Route)),
             ..Resource::default()
         });
         let expected = DeltaDiscoveryResponse {

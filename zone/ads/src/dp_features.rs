@@ -11,16 +11,18 @@ use torii_render::{DataplaneFeatures, DnsMode};
 use crate::access_log_pipe;
 
 /// Feature advertised by an agent with an embedded DNS proxy.
-const EMBEDDED_DNS: &str = "feature-embedded-dns";
+const EMBEDDED_DNS_FEATURE: &str = "feature-embedded-dns";
 /// Feature advertised by an agent whose outbounds bind their own ports and do not use hostnames.
-const BOUND_OUTBOUNDS: &str = "feature-bind-outbounds";
+const BIND_OUTBOUNDS_FEATURE: &str = "feature-bind-outbounds";
 /// Metadata key with the additional listen addresses of a host.
 const ADDRESSES_KEY: &str = "torii.addresses";
 /// Maximum number of additional listen addresses. Each one adds a socket to every listener.
 const MAX_ADDRESSES: usize = 8;
-/// Name of the socket in the agent's working directory. The path is truncated to fit the Unix
-/// socket path limit.
-const SOCKET_NAME: &str = "/kuma-mesh-metric-config";
+/// Name, without the `.sock` extension, of the Unix socket in the agent's working directory on
+/// which Envoy serves the DNS table to the agent. The name is historical: Kuma also uses this
+/// socket for `MeshMetric` configuration (names §2.1).
+const DNS_SOCKET_STEM: &str = "/kuma-mesh-metric-config";
+/// to stay below the 108-byte limit for Unix socket paths, and Envoy must listen on the same path.
 const MAX_STEM_LEN: usize = 98;
 
 /// Returns the agent features advertised in the node metadata.
@@ -28,12 +30,12 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
     DataplaneFeatures {
         log_pipe: access_log_pipe::from_metadata(node_id, metadata).map(Arc::from),
         dns: metadata.and_then(dns_mode),
-        extra_listen_addresses: metadata.map(extra_addresses).unwrap_or_default(),
+        extra_listen_addresses: metadata.map(parse_extra_addresses).unwrap_or_default(),
     }
 }
 
 /// Parses the comma-separated listen addresses and skips invalid ones.
-fn extra_addresses(metadata: &Struct) -> Arc<[IpAddr]> {
+fn parse_extra_addresses(metadata: &Struct) -> Arc<[IpAddr]> {
     let field = |metadata: &Struct, key: &str| metadata.fields.get(key)?.kind.clone();
     let Some(Kind::StructValue(dynamic)) = field(metadata, "dynamicMetadata") else {
         return Arc::default();
@@ -54,10 +56,10 @@ fn dns_mode(metadata: &Struct) -> Option<DnsMode> {
         _ => None,
     };
     let port = text("dataplane.dns.port")?.parse::<u16>().ok()?;
-    if port == 0 || has_feature(metadata, BOUND_OUTBOUNDS) {
+    if port == 0 || has_feature(metadata, BIND_OUTBOUNDS_FEATURE) {
         return None;
     }
-    if !has_feature(metadata, EMBEDDED_DNS) {
+    if !has_feature(metadata, EMBEDDED_DNS_FEATURE) {
         return Some(DnsMode::Port(u32::from(port)));
     }
     let dir = text("workdir")?;
@@ -67,7 +69,7 @@ fn dns_mode(metadata: &Struct) -> Option<DnsMode> {
     }
     let stem: String = dir
         .chars()
-        .chain(SOCKET_NAME.chars())
+        .chain(DNS_SOCKET_STEM.chars())
         .take(MAX_STEM_LEN)
         .collect();
     Some(DnsMode::Socket(Arc::from(format!("{stem}.sock"))))
@@ -117,7 +119,10 @@ mod tests {
     #[test]
     fn dns_mode_depends_on_embedded_dns_feature() {
         let socket = DnsMode::Socket(Arc::from("/w/kuma-mesh-metric-config.sock"));
-        assert_eq!(parse_dns_mode(&[EMBEDDED_DNS], "15054", "/w"), Some(socket));
+        assert_eq!(
+            parse_dns_mode(&[EMBEDDED_DNS_FEATURE], "15054", "/w"),
+            Some(socket)
+        );
         assert_eq!(
             parse_dns_mode(&[], "15054", "/w"),
             Some(DnsMode::Port(15_054))
@@ -126,13 +131,17 @@ mod tests {
 
     #[test]
     fn dns_mode_is_none_when_disabled_or_invalid() {
-        assert_eq!(parse_dns_mode(&[EMBEDDED_DNS], "0", "/w"), None);
+        assert_eq!(parse_dns_mode(&[EMBEDDED_DNS_FEATURE], "0", "/w"), None);
         assert_eq!(
-            parse_dns_mode(&[EMBEDDED_DNS, BOUND_OUTBOUNDS], "15054", "/w"),
+            parse_dns_mode(
+                &[EMBEDDED_DNS_FEATURE, BIND_OUTBOUNDS_FEATURE],
+                "15054",
+                "/w"
+            ),
             None
         );
         assert_eq!(
-            parse_dns_mode(&[EMBEDDED_DNS], "15054", "w/../../etc"),
+            parse_dns_mode(&[EMBEDDED_DNS_FEATURE], "15054", "w/../../etc"),
             None
         );
         assert_eq!(
@@ -162,7 +171,8 @@ mod tests {
     #[test]
     fn socket_path_is_truncated_for_long_workdir() {
         let dir = format!("/{}", "w".repeat(200));
-        let Some(DnsMode::Socket(path)) = parse_dns_mode(&[EMBEDDED_DNS], "15054", &dir) else {
+        let Some(DnsMode::Socket(path)) = parse_dns_mode(&[EMBEDDED_DNS_FEATURE], "15054", &dir)
+        else {
             panic!("expected a socket path")
         };
         assert_eq!(path.len(), MAX_STEM_LEN + ".sock".len());

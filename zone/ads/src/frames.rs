@@ -23,11 +23,11 @@ const FRAME_HEADER_BYTES: usize = 5;
 
 /// A gRPC-framed message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Framed {
+pub(crate) struct FramedMessage {
     chunks: Vec<Bytes>,
 }
 
-impl Framed {
+impl FramedMessage {
     /// Encodes and frames `message`.
     pub(crate) fn encode(message: &impl Message) -> Self {
         let mut writer = FrameWriter::new(message.encoded_len());
@@ -92,11 +92,11 @@ impl FrameWriter {
     }
 
     /// Returns the framed message.
-    pub(crate) fn finish(mut self) -> Framed {
+    pub(crate) fn finish(mut self) -> FramedMessage {
         if !self.buffer.is_empty() {
             self.chunks.push(self.buffer.freeze());
         }
-        Framed {
+        FramedMessage {
             chunks: self.chunks,
         }
     }
@@ -110,13 +110,13 @@ pub(crate) fn field_len(tag: u32, length: usize) -> usize {
 /// HTTP response body of a stream: the messages, followed by the gRPC status trailers.
 #[derive(Debug)]
 pub(crate) struct ResponseBody {
-    messages: mpsc::Receiver<Result<Framed, Status>>,
+    messages: mpsc::Receiver<Result<FramedMessage, Status>>,
     chunks: VecDeque<Bytes>,
     ended: bool,
 }
 
 impl ResponseBody {
-    pub(crate) fn new(messages: mpsc::Receiver<Result<Framed, Status>>) -> Self {
+    pub(crate) fn new(messages: mpsc::Receiver<Result<FramedMessage, Status>>) -> Self {
         Self {
             messages,
             chunks: VecDeque::new(),

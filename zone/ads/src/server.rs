@@ -23,7 +23,7 @@ use torii_render::DataplaneFeatures;
 use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
 use crate::dp_features;
-use crate::frames::Framed;
+use crate::frames::FramedMessage;
 use crate::message::DesiredConfig;
 use crate::metrics::OpenStream;
 use crate::service::AdsService;
@@ -210,7 +210,7 @@ impl<A: Admission> AdsServer<A> {
         &self,
         head: &Parts,
         inbound: Streaming<W::Request>,
-    ) -> mpsc::Receiver<Result<Framed, Status>> {
+    ) -> mpsc::Receiver<Result<FramedMessage, Status>> {
         let (outbound, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
         let principal = match self.shared.admission.authenticate(head) {
             Ok(principal) => principal,
@@ -279,7 +279,7 @@ impl<A: Admission> Shared<A> {
         let node = W::take_node(&mut message).ok_or_else(|| {
             Status::invalid_argument("the first request of a stream must include a node")
         })?;
-        let first = first_request(node);
+        let first = parse_first_request(node);
         let admit_future = Box::pin(self.admission.admit(principal, &first));
         let admitted = tokio::select! {
             () = self.shutdown.cancelled() => return Err(shutdown_status()),
@@ -313,7 +313,7 @@ impl<A: Admission> Shared<A> {
     }
 }
 
-fn first_request(node: Node) -> FirstRequest {
+fn parse_first_request(node: Node) -> FirstRequest {
     let envoy_version = match node.user_agent_version_type {
         Some(UserAgentVersionType::UserAgentVersion(version)) => version,
         Some(UserAgentVersionType::UserAgentBuildVersion(build)) => build

@@ -35,7 +35,7 @@ impl<A: Admission> AdsService<A> {
         Self(server)
     }
 
-    fn stream<W: XdsProtocol>(&self, request: Request<Body>) -> Response<Body> {
+    fn open_stream<W: XdsProtocol>(&self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let settings = BufferSettings::new(REQUEST_BUFFER_BYTES, YIELD_THRESHOLD_BYTES);
         let decoder = ProstDecoder::<W::Request>::new(settings);
@@ -76,8 +76,8 @@ impl<A: Admission> Service<Request<Body>> for AdsService<A> {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let method = request.uri().path().rsplit('/').next();
         let response = match method {
-            Some("DeltaAggregatedResources") => self.stream::<Delta>(request),
-            Some("StreamAggregatedResources") => self.stream::<Sotw>(request),
+            Some("DeltaAggregatedResources") => self.open_stream::<Delta>(request),
+            Some("StreamAggregatedResources") => self.open_stream::<Sotw>(request),
             _ => Status::unimplemented("unknown method").into_http(),
         };
         ready(Ok(response))

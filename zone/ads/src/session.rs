@@ -62,9 +62,9 @@ pub struct Session {
     pending_removals: PendingRemovals,
     tracker: ProgressTracker,
     timers: SessionTimers,
-    nonce: u64,
+    last_nonce: u64,
     progress: ProxyProgress,
-    over_limit: bool,
+    subscription_limit_exceeded: bool,
 }
 
 impl Session {
@@ -79,9 +79,9 @@ impl Session {
             pending_removals: PendingRemovals::default(),
             tracker: ProgressTracker::default(),
             timers: SessionTimers::default(),
-            nonce: 0,
+            last_nonce: 0,
             progress: ProxyProgress::default(),
-            over_limit: false,
+            subscription_limit_exceeded: false,
         }
     }
 
@@ -116,7 +116,7 @@ impl Session {
     /// Returns whether the proxy subscribed to more names than a real Envoy would. The caller must
     /// then close the stream.
     pub fn exceeds_subscription_limit(&self) -> bool {
-        self.over_limit
+        self.subscription_limit_exceeded
     }
 
     fn on_request(&mut self, mut request: SessionRequest, out: &mut Vec<SessionAction>) {
@@ -136,9 +136,9 @@ impl Session {
             // them again.
             request.initial_versions.clear();
         }
-        state.subscribed_at_nonce = self.nonce;
+        state.subscribed_at_nonce = self.last_nonce;
         state.subscribe(&request);
-        self.over_limit |= state.exceeds_limit(&request);
+        self.subscription_limit_exceeded |= state.exceeds_limit(&request);
         let snapshot = self
             .desired
             .as_ref()

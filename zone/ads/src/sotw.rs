@@ -11,7 +11,7 @@ use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResp
 use torii_render::{TypeUrl, XdsResourceVersion};
 
 use crate::delta::parse_ack;
-use crate::frames::Framed;
+use crate::frames::FramedMessage;
 use crate::message::{SessionRequest, SessionResponse};
 use crate::session::{XdsVariant, is_wildcard_type};
 use crate::stream::XdsProtocol;
@@ -20,8 +20,8 @@ use crate::stream::XdsProtocol;
 #[derive(Debug, Default)]
 struct TypeSubscription {
     names: BTreeSet<String>,
-    sent: u64,
-    acked: u64,
+    sent_nonce: u64,
+    acked_nonce: u64,
 }
 
 /// The `StreamAggregatedResources` protocol.
@@ -42,7 +42,7 @@ impl XdsProtocol for Sotw {
         message.node.take()
     }
 
-    fn request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest {
+    fn decode_request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest {
         let first = !self.types.contains_key(&type_url);
         let state = self.types.entry(type_url).or_default();
         let ack = parse_ack(
@@ -62,8 +62,8 @@ impl XdsProtocol for Sotw {
             Some(ack) => {
                 !changed
                     && ack.error.is_none()
-                    && ack.nonce == state.sent
-                    && state.acked == state.sent
+                    && ack.nonce == state.sent_nonce
+                    && state.acked_nonce == state.sent_nonce
             }
         };
         if resubscribe {
@@ -73,21 +73,21 @@ impl XdsProtocol for Sotw {
             }
         }
         if let Some(ack) = &ack {
-            state.acked = state.acked.max(ack.nonce);
+            state.acked_nonce = state.acked_nonce.max(ack.nonce);
         }
         state.names = names;
         request.ack = ack;
         request
     }
 
-    fn response(&mut self, response: SessionResponse, identifier: &str) -> Framed {
-        Framed::encode(&self.build_response(response, identifier))
+    fn encode_response(&mut self, response: SessionResponse, identifier: &str) -> FramedMessage {
+        FramedMessage::encode(&self.build_response(response, identifier))
     }
 }
 
 impl Sotw {
     fn build_response(&mut self, response: SessionResponse, identifier: &str) -> DiscoveryResponse {
-        self.types.entry(response.type_url).or_default().sent = response.nonce;
+        self.types.entry(response.type_url).or_default().sent_nonce = response.nonce;
         let set = response.full_set.unwrap_or_default();
         let mut content = Vec::new();
         for resource in &set {

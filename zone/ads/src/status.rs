@@ -25,7 +25,7 @@ pub struct ProxyStatus {
     pub acknowledged: Revision,
     /// Whether any resource is still unsent or unacknowledged.
     pub pending: bool,
-    /// Resources of the current configuration that Envoy rejected, with its error details.
+    /// Resources of the current configuration that Envoy NACKed, with its error details.
     pub rejections: Vec<Rejection>,
     /// A cluster that is still warming and that delays, or delayed until the timeout, the resources
     /// that use it.
@@ -62,18 +62,18 @@ impl fmt::Display for DisconnectReason {
 #[derive(Debug)]
 struct Entry {
     key: Arc<ProxyId>,
-    /// Open streams of the proxy by stream number. The newest one determines the status. Boxed
-    /// because a `BTreeMap` node allocates space for eleven values.
+    /// Open streams of the proxy by stream ID. The newest one determines the status. Boxed because
+    /// a `BTreeMap` node allocates space for eleven values.
     streams: BTreeMap<u64, Box<ProxyStatus>>,
     /// Last known status, used when there is no stream.
-    last: ProxyStatus,
-    changed: u64,
+    last_status: ProxyStatus,
+    change_seq: u64,
 }
 
 impl Entry {
     fn status(&self) -> &ProxyStatus {
         let newest = self.streams.values().next_back();
-        newest.map_or(&self.last, Box::as_ref)
+        newest.map_or(&self.last_status, Box::as_ref)
     }
 }
 
@@ -82,14 +82,14 @@ struct State {
     entries: BTreeMap<Arc<ProxyId>, Entry>,
     /// Proxies keyed by the sequence number of their latest change.
     by_change: BTreeMap<u64, Arc<ProxyId>>,
-    streams: u64,
-    changes: u64,
+    last_stream_id: u64,
+    last_change_seq: u64,
 }
 
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
-    changes: watch::Sender<u64>,
+    change_tx: watch::Sender<u64>,
 }
 
 /// Status of all proxies connected to this process. Clones are cheap and share the same table.
@@ -107,32 +107,36 @@ impl ProxyStatusTable {
     pub fn new() -> Self {
         Self(Arc::new(Shared {
             state: Mutex::default(),
-            changes: watch::Sender::new(0),
+            change_tx: watch::Sender::new(0),
         }))
     }
 
-    /// Subscribes to a counter that increases whenever the status of any proxy changes.
-    pub fn changes(&self) -> watch::Receiver<u64> {
-        self.0.changes.subscribe()
+    /// Subscribes to the change sequence number, which increases whenever the status of any proxy
+    /// changes.
+    pub fn subscribe(&self) -> watch::Receiver<u64> {
+        self.0.change_tx.subscribe()
     }
 
-    /// Returns the current counter value and all proxies whose status changed after `counter`. Pass
-    /// 0 to get all proxies.
-    pub fn since(&self, counter: u64) -> (u64, Vec<(ProxyId, ProxyStatus)>) {
+    /// Returns the current change sequence number and all proxies whose status changed after
+    /// `after_seq`. Pass 0 to get all proxies.
+    pub fn since(&self, after_seq: u64) -> (u64, Vec<(ProxyId, ProxyStatus)>) {
         let state = self.lock();
-        let changed = state.by_change.range(counter.saturating_add(1)..);
+        let changed = state.by_change.range(after_seq.saturating_add(1)..);
         let list = changed.filter_map(|(_, key)| {
             let entry = state.entries.get(key)?;
             Some((ProxyId::clone(key), entry.status().clone()))
         });
-        (state.changes, list.collect())
+        (state.last_change_seq, list.collect())
     }
 
     /// Like [`since`](Self::since), but returns only the proxy IDs.
-    pub fn changed_since(&self, counter: u64) -> (u64, Vec<Arc<ProxyId>>) {
+    pub fn changed_since(&self, after_seq: u64) -> (u64, Vec<Arc<ProxyId>>) {
         let state = self.lock();
-        let changed = state.by_change.range(counter.saturating_add(1)..);
-        (state.changes, changed.map(|(_, key)| key.clone()).collect())
+        let changed = state.by_change.range(after_seq.saturating_add(1)..);
+        (
+            state.last_change_seq,
+            changed.map(|(_, key)| key.clone()).collect(),
+        )
     }
 
     /// Returns the status of a proxy, or `None` if it never connected to this process.
@@ -145,13 +149,13 @@ impl ProxyStatusTable {
 
     /// Records that a proxy's connection was rejected. Call only for proxies that exist, so that
     /// unauthenticated clients cannot grow the table.
-    pub fn record_rejection(&self, key: &ProxyId, reason: &str) {
+    pub fn record_connection_rejected(&self, key: &ProxyId, reason: &str) {
         let disconnect_reason = Some(DisconnectReason::Rejected(reason.to_owned()));
         self.update(key, |entry| {
-            let differs =
-                entry.streams.is_empty() && entry.last.disconnect_reason != disconnect_reason;
+            let differs = entry.streams.is_empty()
+                && entry.last_status.disconnect_reason != disconnect_reason;
             if differs {
-                entry.last.disconnect_reason = disconnect_reason;
+                entry.last_status.disconnect_reason = disconnect_reason;
             }
             differs
         });
@@ -161,22 +165,22 @@ impl ProxyStatusTable {
     pub fn remove(&self, key: &ProxyId) {
         let mut state = self.lock();
         if let Some(entry) = state.entries.remove(key) {
-            state.by_change.remove(&entry.changed);
+            state.by_change.remove(&entry.change_seq);
         }
     }
 
     /// Registers a new stream of a proxy until the returned reporter is dropped. If a proxy has
     /// several streams, the newest one determines its status.
     pub fn open(&self, key: ProxyId, envoy_version: String) -> ProxyReporter {
-        let stream = {
+        let stream_id = {
             let mut state = self.lock();
-            state.streams += 1;
-            state.streams
+            state.last_stream_id += 1;
+            state.last_stream_id
         };
         let reporter = ProxyReporter {
             table: self.clone(),
             key,
-            stream,
+            stream_id,
         };
         self.update(&reporter.key, |entry| {
             let status = ProxyStatus {
@@ -185,24 +189,24 @@ impl ProxyStatusTable {
                 envoy_version,
                 ..ProxyStatus::default()
             };
-            entry.streams.insert(stream, Box::new(status));
+            entry.streams.insert(stream_id, Box::new(status));
             true
         });
         reporter
     }
 
     fn update(&self, key: &ProxyId, change: impl FnOnce(&mut Entry) -> bool) {
-        let changes = {
+        let change_seq = {
             let mut guard = self.lock();
             let state = &mut *guard;
-            let next = state.changes + 1;
+            let next_seq = state.last_change_seq + 1;
             if !state.entries.contains_key(key) {
                 let key = Arc::new(key.clone());
                 let entry = Entry {
                     key: key.clone(),
                     streams: BTreeMap::new(),
-                    last: ProxyStatus::default(),
-                    changed: 0,
+                    last_status: ProxyStatus::default(),
+                    change_seq: 0,
                 };
                 state.entries.insert(key, entry);
             }
@@ -212,13 +216,13 @@ impl ProxyStatusTable {
             if !change(entry) {
                 return;
             }
-            let previous = std::mem::replace(&mut entry.changed, next);
+            let previous = std::mem::replace(&mut entry.change_seq, next_seq);
             state.by_change.remove(&previous);
-            state.by_change.insert(next, entry.key.clone());
-            state.changes = next;
-            next
+            state.by_change.insert(next_seq, entry.key.clone());
+            state.last_change_seq = next_seq;
+            next_seq
         };
-        self.0.changes.send_replace(changes);
+        self.0.change_tx.send_replace(change_seq);
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -231,7 +235,7 @@ impl ProxyStatusTable {
 pub struct ProxyReporter {
     table: ProxyStatusTable,
     key: ProxyId,
-    stream: u64,
+    stream_id: u64,
 }
 
 impl ProxyReporter {
@@ -262,12 +266,12 @@ impl ProxyReporter {
 
     fn modify(&self, modify: impl FnOnce(&mut ProxyStatus)) {
         self.table.update(&self.key, |entry| {
-            let Some(status) = entry.streams.get_mut(&self.stream) else {
+            let Some(status) = entry.streams.get_mut(&self.stream_id) else {
                 return false;
             };
             modify(status);
             let newest = entry.streams.keys().next_back();
-            newest == Some(&self.stream)
+            newest == Some(&self.stream_id)
         });
     }
 }
@@ -275,17 +279,17 @@ impl ProxyReporter {
 impl Drop for ProxyReporter {
     fn drop(&mut self) {
         self.table.update(&self.key, |entry| {
-            let newest = entry.streams.keys().next_back() == Some(&self.stream);
-            let Some(mut status) = entry.streams.remove(&self.stream) else {
+            let is_newest = entry.streams.keys().next_back() == Some(&self.stream_id);
+            let Some(mut status) = entry.streams.remove(&self.stream_id) else {
                 return false;
             };
             if entry.streams.is_empty() {
                 let default_reason = || DisconnectReason::Lost("stream closed".to_owned());
                 status.disconnect_reason.get_or_insert_with(default_reason);
                 status.connected = false;
-                entry.last = *status;
+                entry.last_status = *status;
             }
-            newest
+            is_newest
         });
     }
 }

@@ -19,7 +19,7 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_render::TypeUrl;
 use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
-use crate::frames::Framed;
+use crate::frames::FramedMessage;
 use crate::message::{
     DesiredConfig, ProxyEvent, SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,
 };
@@ -39,16 +39,16 @@ pub(crate) trait XdsProtocol: Default + Send + 'static {
     /// Takes the node from a request. Only the first request of a stream must include it.
     fn take_node(message: &mut Self::Request) -> Option<Node>;
     /// Converts a request to the variant-independent form.
-    fn request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest;
+    fn decode_request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest;
     /// Encodes and frames a response.
-    fn response(&mut self, response: SessionResponse, identifier: &str) -> Framed;
+    fn encode_response(&mut self, response: SessionResponse, identifier: &str) -> FramedMessage;
 }
 
 /// Time to wait for the inbound half of a stream to close after the outbound half has closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Queue of responses to the client. An error becomes the final status of the stream.
-pub(crate) type ResponseSender = mpsc::Sender<Result<Framed, Status>>;
+pub(crate) type ResponseSender = mpsc::Sender<Result<FramedMessage, Status>>;
 
 /// Runs the stream of an admitted proxy.
 pub(crate) struct StreamDriver<W: XdsProtocol> {
@@ -66,7 +66,7 @@ pub(crate) struct StreamDriver<W: XdsProtocol> {
 
 /// Mutable state of a running stream.
 struct StreamState<W: XdsProtocol> {
-    wire: W,
+    protocol: W,
     session: Session,
     timers: BTreeSet<(Instant, Timer)>,
     times: StageTimes,
@@ -132,7 +132,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
 
     async fn event_loop(&mut self, mut first: Box<W::Request>) -> Result<StreamEnd, Status> {
         let mut state = StreamState {
-            wire: W::default(),
+            protocol: W::default(),
             session: Session::new(W::VARIANT),
             timers: BTreeSet::new(),
             times: StageTimes::default(),
@@ -151,10 +151,10 @@ impl<W: XdsProtocol> StreamDriver<W> {
         let outbound = self.outbound.clone();
         let mut outbound_closed = pin!(outbound.closed());
         loop {
-            let timer = state.timers.first().map(|(at, _)| *at);
+            let timer = state.timers.first().map(|(deadline, _)| *deadline);
             let expired = async {
                 match timer {
-                    Some(at) => sleep_until(at).await,
+                    Some(deadline) => sleep_until(deadline).await,
                     None => std::future::pending().await,
                 }
             };
@@ -223,7 +223,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
             tracing::warn!(node = %self.node_id, type_url = %untrusted(W::type_url(&message)), "proxy requested an unsupported resource type");
             return Ok(None);
         };
-        let request = state.wire.request(type_url, message);
+        let request = state.protocol.decode_request(type_url, message);
         tracing::debug!(
             node = %self.node_id, %type_url, ack = ?request.ack, subscribe = request.subscribe.len(), "request",
         );
@@ -243,12 +243,12 @@ impl<W: XdsProtocol> StreamDriver<W> {
                         node = %self.node_id, type_url = %response.type_url, nonce = response.nonce,
                         upserts = response.upserts.len(), removals = response.removals.len(), "response",
                     );
-                    let message = state.wire.response(response, &self.identifier);
+                    let message = state.protocol.encode_response(response, &self.identifier);
                     self.send(message).await?;
                 }
                 SessionAction::SetTimer(timer) => {
-                    let at = Instant::now() + timer.duration(self.warming_timeout);
-                    state.timers.insert((at, timer));
+                    let deadline = Instant::now() + timer.duration(self.warming_timeout);
+                    state.timers.insert((deadline, timer));
                 }
                 SessionAction::Report(event) => {
                     if let ProxyEvent::Responded {
@@ -273,7 +273,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
         Ok(())
     }
 
-    async fn send(&self, message: Framed) -> Result<(), Status> {
+    async fn send(&self, message: FramedMessage) -> Result<(), Status> {
         let disconnected = || Status::cancelled("client disconnected");
         let message = match self.outbound.try_send(Ok(message)) {
             Ok(()) => return Ok(()),

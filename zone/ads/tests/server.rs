@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tokio_util::sync::CancellationToken;
-use tonic::codegen::http::request::Parts as Head;
+use tonic::codegen::http::request::Parts;
 use tonic::transport::{Channel, Server};
 use tonic::{Code, Request, Status, Streaming};
 
@@ -43,9 +43,9 @@ impl Drop for Guard {
 impl Admission for FakeAdmission {
     type Principal = ();
 
-    fn authenticate(&self, head: &Head) -> Result<(), Status> {
-        let given: Vec<_> = head.headers.get_all("authorization").iter().collect();
-        if given != ["good"] {
+    fn authenticate(&self, head: &Parts) -> Result<(), Status> {
+        let tokens: Vec<_> = head.headers.get_all("authorization").iter().collect();
+        if tokens != ["good"] {
             return Err(Status::unauthenticated("invalid token"));
         }
         Ok(())
@@ -75,7 +75,7 @@ struct Fixture {
     status_table: ProxyStatusTable,
     closed: mpsc::Receiver<()>,
     shutdown: CancellationToken,
-    at: SocketAddr,
+    addr: SocketAddr,
 }
 
 /// Client side of a stream.
@@ -89,7 +89,7 @@ impl Fixture {
         let listener = TcpListener::bind("127.0.0.61:0")
             .await
             .expect("failed to bind");
-        let at = listener.local_addr().expect("listener has an address");
+        let addr = listener.local_addr().expect("listener has an address");
         let (closed_sender, closed) = mpsc::channel(8);
         let resource = XdsResource::new(
             "blue",
@@ -122,12 +122,12 @@ impl Fixture {
             status_table,
             closed,
             shutdown,
-            at,
+            addr,
         }
     }
 
     async fn stream(&self, tokens: &[&str]) -> Stream {
-        let channel = Channel::from_shared(format!("http://{}", self.at))
+        let channel = Channel::from_shared(format!("http://{}", self.addr))
             .expect("valid URI")
             .connect()
             .await

@@ -42,7 +42,7 @@ impl AccessLogs {
     /// # Errors
     /// Fails if the platform or directory does not support named pipes.
     pub(crate) fn start(dir: &Path, proxy: &StartingProxy) -> io::Result<Self> {
-        let path = path(dir, proxy)?;
+        let path = pipe_path(dir, proxy)?;
         create_fifo(&path)?;
         let receiver = pipe::OpenOptions::new().open_receiver(&path)?;
         let keep_open = pipe::OpenOptions::new().open_sender(&path)?;
@@ -79,7 +79,7 @@ impl Drop for AccessLogs {
 }
 
 /// Returns `<dir>/kuma-al-<name>-<mesh>.sock` (control-plane-api §11.2).
-fn path(dir: &Path, proxy: &StartingProxy) -> io::Result<PathBuf> {
+fn pipe_path(dir: &Path, proxy: &StartingProxy) -> io::Result<PathBuf> {
     let dir = std::path::absolute(dir)?;
     let invalid = |reason: &str| {
         let reason = format!("{}: {reason}", dir.display());

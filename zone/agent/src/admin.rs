@@ -48,7 +48,7 @@ impl EnvoyAdmin {
     ///
     /// # Errors
     /// Fails if the admin request fails.
-    pub(crate) async fn load(&self) -> io::Result<DownstreamLoad> {
+    pub(crate) async fn downstream_load(&self) -> io::Result<DownstreamLoad> {
         let path = "/stats?filter=downstream_(rq|cx)_(active|total)$";
         Ok(DownstreamLoad::parse(&self.get(path).await?))
     }

@@ -122,7 +122,8 @@ impl ProxyRequest {
             dynamic_metadata: BTreeMap::new(),
             // Envoy does not serve DNS.
             dns_port: 0,
-            // No readiness reporter runs alongside Envoy.
+            // Unlike `kuma-dp`, this agent does not run Kuma's readiness reporter, so there is no
+            // port to advertise.
             readiness_port: 0,
             operating_system: std::env::consts::OS,
             features: FEATURES.to_vec(),

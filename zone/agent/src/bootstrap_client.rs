@@ -51,7 +51,7 @@ pub(crate) async fn fetch_bootstrap(
     let mut backoff = INITIAL_BACKOFF;
     let mut last_reason = String::new();
     loop {
-        let reason = match attempt(client, &http_request).await {
+        let reason = match try_fetch(client, &http_request).await {
             (_, BootstrapOutcome::Start(bootstrap)) => return Ok(bootstrap),
             (status, BootstrapOutcome::GiveUp(reason)) => {
                 return Err(DataplaneError::Rejected {
@@ -78,7 +78,7 @@ pub(crate) async fn fetch_bootstrap(
     }
 }
 
-async fn attempt(
+async fn try_fetch(
     client: &BootstrapClient<'_>,
     http_request: &HttpRequest,
 ) -> (u16, BootstrapOutcome) {

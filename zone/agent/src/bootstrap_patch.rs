@@ -3,14 +3,14 @@
 //! The zone generates the same bootstrap for `kuma-dp`, which needs a TCP port for the Envoy admin
 //! API and the token in the document. This agent uses neither: the admin API listens on an
 //! owner-only Unix socket, and xDS goes through the agent, which adds the token (see
-//! [`super::XdsProxy`]).
+//! [`crate::xds_proxy::XdsProxy`]).
 
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
 /// Possible names of the zone's xDS cluster (control-plane-api §11.5).
-const ZONE_CLUSTERS: [&str; 2] = ["ads_cluster", "system_ads"];
+const XDS_CLUSTER_NAMES: [&str; 2] = ["ads_cluster", "system_ads"];
 /// Socket mode that allows only the owner to connect.
 const SOCKET_MODE: u32 = 0o600;
 
@@ -20,7 +20,7 @@ pub(crate) struct SocketPaths<'a> {
     /// Socket of the Envoy admin API.
     pub(crate) admin: &'a Path,
     /// Socket on which the agent accepts Envoy's xDS streams.
-    pub(crate) zone: &'a Path,
+    pub(crate) xds: &'a Path,
 }
 
 /// Returns the patched bootstrap as JSON.
@@ -46,29 +46,29 @@ pub(crate) fn patch_bootstrap(
         // Other components would treat these as a reachable admin port.
         metadata.retain(|key, _| !key.starts_with("dataplane.admin."));
     }
-    for part in document.values_mut() {
-        remove_credentials(part);
+    for section in document.values_mut() {
+        remove_credentials(section);
     }
     let clusters =
         get_path(&mut document, "/staticResources/clusters").and_then(Value::as_array_mut);
-    let zone = clusters.into_iter().flatten().find(|cluster| {
+    let xds_cluster = clusters.into_iter().flatten().find(|cluster| {
         let name = cluster.get("name").and_then(Value::as_str);
-        name.is_some_and(|name| ZONE_CLUSTERS.contains(&name))
+        name.is_some_and(|name| XDS_CLUSTER_NAMES.contains(&name))
     });
-    let zone = zone
+    let xds_cluster = xds_cluster
         .and_then(Value::as_object_mut)
         .ok_or("no xDS cluster found")?;
-    let name = zone.get("name").cloned();
-    zone.retain(|key, _| {
+    let name = xds_cluster.get("name").cloned();
+    xds_cluster.retain(|key, _| {
         // TLS and TCP options do not apply to a Unix socket.
         !matches!(
             key.as_str(),
             "transportSocket" | "upstreamConnectionOptions" | "dnsLookupFamily"
         )
     });
-    zone.insert("type".to_owned(), "STATIC".into());
-    let endpoint = json!({ "endpoint": { "address": { "pipe": { "path": sockets.zone.display().to_string() } } } });
-    zone.insert(
+    xds_cluster.insert("type".to_owned(), "STATIC".into());
+    let endpoint = json!({ "endpoint": { "address": { "pipe": { "path": sockets.xds.display().to_string() } } } });
+    xds_cluster.insert(
         "loadAssignment".to_owned(),
         json!({ "clusterName": name, "endpoints": [{ "lbEndpoints": [endpoint] }] }),
     );
@@ -119,7 +119,7 @@ staticResources:
     fn patched(text: &str) -> Result<Value, String> {
         let sockets = SocketPaths {
             admin: Path::new("/w/admin.sock"),
-            zone: Path::new("/w/zone.sock"),
+            xds: Path::new("/w/zone.sock"),
         };
         patch_bootstrap(text.as_bytes(), sockets).map(|text| serde_json::from_str(&text).unwrap())
     }

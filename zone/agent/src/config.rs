@@ -8,7 +8,7 @@ use http::Uri;
 use torii_dns::Suffix;
 use torii_runtime::duration::DurationArg;
 
-use crate::{ApplicationProbe, ProxyType, parse_variable, readiness_address};
+use crate::{ApplicationProbe, ProxyType, parse_readiness_address, parse_variable};
 
 /// Configuration of the data plane agent.
 #[derive(Args, Debug)]
@@ -143,7 +143,7 @@ pub struct AgentFlags {
 
     /// Address for plain HTTP health checks: GET /ready for readiness and GET /healthy for Envoy
     /// liveness
-    #[arg(long, value_name = "IP:PORT", env = "TORII_DP_READINESS_ADDRESS", value_parser = readiness_address)]
+    #[arg(long, value_name = "IP:PORT", env = "TORII_DP_READINESS_ADDRESS", value_parser = parse_readiness_address)]
     pub(crate) readiness_address: Option<SocketAddr>,
 
     /// Expose an application health check on the readiness port, without mTLS (repeatable). With

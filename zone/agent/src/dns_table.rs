@@ -35,14 +35,14 @@ pub(super) async fn watch_dns_table(
     tables: watch::Sender<Option<Arc<DnsTable>>>,
     hint: Arc<DnsTableHint>,
 ) {
-    let mut tag = None;
+    let mut etag = None;
     let mut pending = PendingDnsTables::new(&hint);
     while !tables.is_closed() {
-        match fetch_table(&socket, tag.as_ref()).await {
-            Ok(Some((table, new_tag))) => {
+        match fetch_table(&socket, etag.as_ref()).await {
+            Ok(Some((table, new_etag))) => {
                 tracing::info!(records = table.len(), "DNS proxy ready");
                 tables.send_replace(Some(Arc::new(table)));
-                tag = new_tag;
+                etag = new_etag;
                 pending.record_fetched();
             }
             Ok(None) => {}
@@ -57,15 +57,15 @@ pub(super) async fn watch_dns_table(
     }
 }
 
-/// Fetches the table and its `ETag`. Returns `None` if it still matches `tag`.
+/// Fetches the table and its `ETag`. Returns `None` if it still matches `etag`.
 async fn fetch_table(
     socket: &Path,
-    tag: Option<&HeaderValue>,
+    etag: Option<&HeaderValue>,
 ) -> io::Result<Option<(DnsTable, Option<HeaderValue>)>> {
     let mut request = Request::new(Empty::<Bytes>::new());
     *request.uri_mut() = http::Uri::from_static("/dns");
-    if let Some(tag) = tag {
-        request.headers_mut().insert(IF_NONE_MATCH, tag.clone());
+    if let Some(etag) = etag {
+        request.headers_mut().insert(IF_NONE_MATCH, etag.clone());
     }
     let response = send_request(socket, request).await?;
     match response.status() {

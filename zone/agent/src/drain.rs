@@ -76,8 +76,8 @@ pub(crate) struct Drain {
     min_drain_time: Duration,
     /// Time of the last activity, measured from the start of the drain.
     last_activity: Duration,
-    total: Option<u64>,
-    closed: bool,
+    last_total: Option<u64>,
+    listeners_closed: bool,
 }
 
 impl Drain {
@@ -86,17 +86,17 @@ impl Drain {
             timeout,
             min_drain_time,
             last_activity: Duration::ZERO,
-            total: None,
-            closed: false,
+            last_total: None,
+            listeners_closed: false,
         }
     }
 
     /// Returns the next action, given the time since the drain started.
     pub(crate) fn step(&mut self, elapsed: Duration, load: DownstreamLoad) -> DrainStep {
-        if load.active > 0 || self.total != Some(load.total) {
+        if load.active > 0 || self.last_total != Some(load.total) {
             self.last_activity = elapsed;
         }
-        self.total = Some(load.total);
+        self.last_total = Some(load.total);
         if elapsed >= self.timeout {
             return DrainStep::Stop {
                 interrupted: load.active,
@@ -106,8 +106,8 @@ impl Drain {
             return DrainStep::Wait;
         }
         let idle = elapsed.saturating_sub(self.last_activity) >= IDLE_PERIOD;
-        if !self.closed && (idle || elapsed >= self.timeout / 2) {
-            self.closed = true;
+        if !self.listeners_closed && (idle || elapsed >= self.timeout / 2) {
+            self.listeners_closed = true;
             return DrainStep::CloseListeners;
         }
         if idle {

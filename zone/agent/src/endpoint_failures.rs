@@ -94,7 +94,7 @@ fn parse_counters(statistics: &str) -> BTreeMap<String, u64> {
             connections.or_else(|| name.strip_suffix(".health_check.failure"))
         });
         if let (Some(cluster), Ok(count)) = (cluster, count.trim().parse::<u64>()) {
-            *totals.entry(pattern(cluster)).or_default() += count;
+            *totals.entry(name_pattern(cluster)).or_default() += count;
         }
     }
     totals
@@ -102,7 +102,7 @@ fn parse_counters(statistics: &str) -> BTreeMap<String, u64> {
 
 /// Returns a regex for a cluster name. Envoy may replace special characters in stat names, so these
 /// match any character.
-fn pattern(name: &str) -> String {
+fn name_pattern(name: &str) -> String {
     let escape = |c: char| {
         if c.is_ascii_alphanumeric() || c == '-' {
             c
@@ -138,7 +138,8 @@ impl FailureCounts {
             .unreported
             .iter()
             .filter(|(_, stats)| stats.failed_health_check);
-        let unhealthy = unhealthy.map(|((cluster, _), _)| pattern(service_of_cluster(cluster)));
+        let unhealthy =
+            unhealthy.map(|((cluster, _), _)| name_pattern(service_of_cluster(cluster)));
         let names: BTreeSet<String> = changed.chain(unhealthy).collect();
         if names.is_empty() {
             return None;
@@ -196,7 +197,7 @@ impl FailureCounts {
 
     /// Stores the processed counters and forgets clusters that no longer have any.
     fn set_counters(&mut self, counters: BTreeMap<String, u64>) {
-        let has = |name: &str| counters.contains_key(&pattern(name));
+        let has = |name: &str| counters.contains_key(&name_pattern(name));
         let exists = |cluster: &str| has(cluster) || has(service_of_cluster(cluster));
         self.failed.retain(|cluster, _| exists(cluster));
         self.counters = counters;

@@ -63,15 +63,15 @@ impl EnvoyOptions {
 /// # Errors
 /// Fails if no usable binary is found.
 pub fn find_envoy(explicit: Option<&Path>) -> Result<PathBuf, DataplaneError> {
-    let program = env::current_exe().unwrap_or_default();
-    search(explicit, env::var_os("PATH"), &program, is_trusted)
+    let current_exe = env::current_exe().unwrap_or_default();
+    search(explicit, env::var_os("PATH"), &current_exe, is_trusted)
         .map_err(|searched| DataplaneError::EnvoyNotFound(searched.join(", ")))
 }
 
 fn search(
     explicit: Option<&Path>,
     path: Option<OsString>,
-    program: &Path,
+    current_exe: &Path,
     is_trusted: impl Fn(&Path) -> bool,
 ) -> Result<PathBuf, Vec<String>> {
     if let Some(explicit) = explicit.filter(|explicit| explicit.components().count() > 1) {
@@ -85,7 +85,7 @@ fn search(
     let path = path.unwrap_or_default();
     let on_path = env::split_paths(&path).filter(|dir| dir.is_absolute());
     let on_path = on_path.map(|dir| dir.join(name));
-    let dirs = program.ancestors().skip(1);
+    let dirs = current_exe.ancestors().skip(1);
     let sibling = dirs.clone().take(1).map(|dir| dir.join(name));
     let installed = dirs.map(|dir| dir.join(".envoy/bin").join(name));
     let mut rejected = Vec::new();
@@ -101,7 +101,7 @@ fn search(
             file.display()
         ));
     }
-    let sibling = program.parent().unwrap_or(program);
+    let sibling = current_exe.parent().unwrap_or(current_exe);
     rejected.extend(["PATH".to_owned(), sibling.display().to_string()]);
     Err(rejected)
 }
@@ -116,7 +116,8 @@ fn is_trusted(path: &Path) -> bool {
     path.ancestors().all(|component| {
         component.metadata().is_ok_and(|metadata| {
             let world_writable = metadata.mode() & 0o002 != 0;
-            // In a sticky directory such as `/tmp`, other users can add files but not replace ours.
+            // In a sticky directory such as `/tmp`, other users can add files but cannot replace
+            // files that they do not own.
             let sticky = metadata.is_dir() && metadata.mode() & 0o1000 != 0;
             [0, uid].contains(&metadata.uid()) && (!world_writable || sticky)
         })
@@ -127,7 +128,7 @@ fn is_trusted(path: &Path) -> bool {
 ///
 /// # Errors
 /// Fails if the binary does not run or its output is not Envoy's.
-pub(crate) async fn version(envoy: &Path) -> Result<EnvoyVersion, DataplaneError> {
+pub(crate) async fn read_version(envoy: &Path) -> Result<EnvoyVersion, DataplaneError> {
     let invalid = |reason: String| DataplaneError::InvalidEnvoy {
         path: envoy.to_owned(),
         reason,
@@ -186,7 +187,7 @@ mod tests {
         };
         let text = |options: EnvoyOptions| {
             let arguments = options.arguments(Path::new("/w/bootstrap.yaml"));
-            let args = arguments.iter().map(|word| word.to_string_lossy());
+            let args = arguments.iter().map(|arg| arg.to_string_lossy());
             Vec::from_iter(args).join(" ")
         };
         let forever = EnvoyOptions {
@@ -211,11 +212,11 @@ mod tests {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, "").unwrap();
         }
-        let program = at("target/torii");
+        let current_exe = at("target/torii");
         let path = Some(OsString::from(on_path.parent().unwrap()));
-        let find = |path| search(None, path, &program, is_trusted);
+        let find = |path| search(None, path, &current_exe, is_trusted);
         assert_eq!(
-            search(Some(&installed), path.clone(), &program, is_trusted),
+            search(Some(&installed), path.clone(), &current_exe, is_trusted),
             Ok(installed.clone())
         );
         assert_eq!(find(path), Ok(on_path));
@@ -224,7 +225,7 @@ mod tests {
         std::fs::write(&sibling, "").unwrap();
         assert_eq!(find(None), Ok(sibling));
         let missing = at("none/envoy");
-        assert!(search(Some(&missing), None, &program, is_trusted).is_err());
+        assert!(search(Some(&missing), None, &current_exe, is_trusted).is_err());
     }
 
     #[test]
@@ -237,15 +238,18 @@ mod tests {
         let envoy = bin.join("envoy");
         std::fs::write(&envoy, "").unwrap();
         std::fs::set_permissions(&bin, std::fs::Permissions::from_mode(0o777)).unwrap();
-        let (path, program) = (Some(OsString::from(&bin)), dir.path().join("torii"));
-        let searched = search(None, path.clone(), &program, is_trusted).unwrap_err();
+        let (path, current_exe) = (Some(OsString::from(&bin)), dir.path().join("torii"));
+        let searched = search(None, path.clone(), &current_exe, is_trusted).unwrap_err();
         assert!(
             searched[0].contains("writable by other users"),
             "{searched:?}"
         );
-        assert_eq!(search(Some(&envoy), path, &program, is_trusted), Ok(envoy));
+        assert_eq!(
+            search(Some(&envoy), path, &current_exe, is_trusted),
+            Ok(envoy)
+        );
         // Relative `PATH` entries are ignored.
         let relative = Some(OsString::from(".:"));
-        assert!(search(None, relative, &program, |_| true).is_err());
+        assert!(search(None, relative, &current_exe, |_| true).is_err());
     }
 }

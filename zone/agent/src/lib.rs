@@ -1,7 +1,9 @@
-//! The data plane agent (`torii dp run`): starts and supervises Envoy for a Dataplane.
+//! The data plane agent (`torii dp run`): starts and supervises Envoy for a Dataplane, ZoneIngress
+//! or ZoneEgress.
 //!
 //! The agent does not decide what Envoy serves. It fetches the bootstrap from the zone, proxies xDS
-//! between Envoy and the zone, and drains Envoy on shutdown.
+//! between Envoy and the zone, and drains Envoy on shutdown. The entry point is
+//! [`AgentFlags::run`].
 
 mod access_log;
 mod admin;
@@ -40,12 +42,12 @@ pub(crate) use bootstrap::ProxyRequest;
 pub(crate) use bootstrap_client::{BootstrapClient, fetch_bootstrap};
 pub(crate) use bootstrap_patch::{SocketPaths, patch_bootstrap};
 pub(crate) use endpoint_failures::EndpointFailures;
-pub(crate) use envoy::{EnvoyOptions, version};
+pub(crate) use envoy::{EnvoyOptions, read_version};
 pub(crate) use local_services::{LocalServices, LocalServicesConfig, SharedDnsTable};
 pub(crate) use port_check::wait_for_port;
-pub(crate) use readiness::{ReadinessPort, readiness_address};
-pub(crate) use resource::read_async;
-pub use resource::{ProxyType, StartingProxy, read};
+pub(crate) use readiness::{ReadinessPort, parse_readiness_address};
+pub(crate) use resource::read_input_async;
+pub use resource::{ProxyType, StartingProxy, read_input};
 pub(crate) use supervisor::{ShutdownPlan, supervise};
 pub use template::parse_variable;
 pub(crate) use template::render;

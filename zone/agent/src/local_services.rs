@@ -32,9 +32,9 @@ pub(crate) struct LocalServicesConfig {
     pub(crate) table_hint: Arc<DnsTableHint>,
     /// Envoy's port for redirected outbound traffic, or `None` if applications use explicit
     /// outbounds.
-    pub(crate) outbound: Option<u16>,
+    pub(crate) outbound_port: Option<u16>,
     /// Envoy's port for redirected inbound traffic, or `None` if it is not redirected.
-    pub(crate) inbound: Option<u16>,
+    pub(crate) inbound_port: Option<u16>,
 }
 
 /// The DNS table being served, or `None` until the zone has sent one.
@@ -60,16 +60,16 @@ impl LocalServices {
         let heartbeater = Arc::new(Heartbeater {
             heartbeat: Mutex::new(heartbeat.ok()),
             resolvers: watch::Sender::new(name_servers()),
-            dns: config.server.as_ref().and_then(|server| server.port().ok()),
-            outbound: config.outbound,
-            inbound: config.inbound,
+            dns_port: config.server.as_ref().and_then(|server| server.port().ok()),
+            outbound_port: config.outbound_port,
+            inbound_port: config.inbound_port,
         });
         let (mut served, mut table_poller) = (None, None);
         if let Some(server) = config.server {
             let (fetched, fetched_rx) = watch::channel(None);
             let (served_tx, table) = watch::channel(None);
             served = Some(table.clone());
-            if config.outbound.is_some() {
+            if config.outbound_port.is_some() {
                 tasks.spawn(warn_about_uncovered_vips(table.clone()));
             }
             table_poller = Some(tasks.spawn(watch_dns_table(
@@ -126,30 +126,30 @@ struct Heartbeater {
     /// The host's current upstream resolvers.
     resolvers: watch::Sender<Vec<SocketAddr>>,
     /// Port of the DNS proxy, or `None` if it is disabled.
-    dns: Option<u16>,
-    outbound: Option<u16>,
-    inbound: Option<u16>,
+    dns_port: Option<u16>,
+    outbound_port: Option<u16>,
+    inbound_port: Option<u16>,
 }
 
 /// The state of the transparent proxy rules, as observed by a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RulesStatus {
-    installed: RulesPresence,
+    presence: RulesPresence,
     /// The rules' outbound port, if it differs from the proxy's.
-    other_outbound: Option<u16>,
+    mismatched_outbound_port: Option<u16>,
     /// The rules' DNS port, if it differs from the proxy's.
-    other_dns: Option<u16>,
+    mismatched_dns_port: Option<u16>,
     /// The rules' inbound port, if it differs from the proxy's.
-    other_inbound: Option<u16>,
+    mismatched_inbound_port: Option<u16>,
 }
 
 impl RulesStatus {
     /// The rules are installed and match the proxy's ports.
     const HEALTHY: Self = Self {
-        installed: RulesPresence::Installed,
-        other_outbound: None,
-        other_dns: None,
-        other_inbound: None,
+        presence: RulesPresence::Installed,
+        mismatched_outbound_port: None,
+        mismatched_dns_port: None,
+        mismatched_inbound_port: None,
     };
 }
 
@@ -195,7 +195,9 @@ impl Heartbeater {
     /// rules reject connections to VIPs until then. The wait is bounded so that a missing listener
     /// does not block DNS.
     async fn wait_for_listener(&self) {
-        let Some(port) = self.outbound else { return };
+        let Some(port) = self.outbound_port else {
+            return;
+        };
         let listening = async {
             while !is_listening(port) {
                 tokio::time::sleep(LISTENER_POLL_INTERVAL).await;
@@ -208,27 +210,27 @@ impl Heartbeater {
     /// Sends a heartbeat for each port on which the rules and the proxy agree, since nothing
     /// listens on the others. Returns `None` after shutdown.
     fn send_heartbeat(&self) -> Option<RulesStatus> {
-        let heartbeat = self.heartbeat();
+        let heartbeat = self.lock_heartbeat();
         let heartbeat = heartbeat.as_ref()?;
-        let other_outbound = self
-            .outbound
+        let mismatched_outbound_port = self
+            .outbound_port
             .and_then(|proxy_port| heartbeat.mismatched_outbound_port(proxy_port));
-        let other_dns = self
-            .dns
+        let mismatched_dns_port = self
+            .dns_port
             .and_then(|proxy_port| heartbeat.mismatched_dns_port(proxy_port));
-        if other_outbound.is_none() && self.outbound.is_some_and(is_listening) {
+        if mismatched_outbound_port.is_none() && self.outbound_port.is_some_and(is_listening) {
             heartbeat.signal_outbound_ready();
         }
         // Without a DNS server, no resolver's queries are redirected.
-        let serves_dns = self.dns.is_some() && other_dns.is_none();
+        let serves_dns = self.dns_port.is_some() && mismatched_dns_port.is_none();
         let resolvers = self.resolvers.borrow();
-        let installed = heartbeat.signal_dns_ready(if serves_dns { &resolvers } else { &[] });
+        let presence = heartbeat.signal_dns_ready(if serves_dns { &resolvers } else { &[] });
         Some(RulesStatus {
-            installed,
-            other_outbound,
-            other_dns,
-            other_inbound: self
-                .inbound
+            presence,
+            mismatched_outbound_port,
+            mismatched_dns_port,
+            mismatched_inbound_port: self
+                .inbound_port
                 .and_then(|proxy_port| heartbeat.mismatched_inbound_port(proxy_port)),
         })
     }
@@ -236,33 +238,37 @@ impl Heartbeater {
     /// Logs the state of the rules. It can change at any time, for example when a firewall reload
     /// removes them.
     fn log_status(&self, status: RulesStatus) {
-        if let Some((proxy_port, rules_port)) = self.outbound.zip(status.other_outbound) {
+        if let Some((proxy_port, rules_port)) =
+            self.outbound_port.zip(status.mismatched_outbound_port)
+        {
             tracing::warn!(
                 "transparent proxy rules redirect connections to port {rules_port}, but this proxy listens on {proxy_port}, so they bypass the \
                  mesh (or fail with --fail-closed); set `redirectPortOutbound: {rules_port}` in the Dataplane, or rerun `torii install \
                  transparent-proxy` with --redirect-outbound-port {proxy_port}"
             );
         }
-        if let Some((proxy_port, rules_port)) = self.dns.zip(status.other_dns) {
+        if let Some((proxy_port, rules_port)) = self.dns_port.zip(status.mismatched_dns_port) {
             tracing::warn!(
                 "transparent proxy rules redirect DNS queries to port {rules_port}, but this proxy listens on {proxy_port}, so mesh hostnames do \
                  not resolve (nor any others with --fail-closed); restart with --dns-port {rules_port}, or rerun `torii install \
                  transparent-proxy` with --redirect-dns-port {proxy_port}"
             );
         }
-        if let Some((proxy_port, rules_port)) = self.inbound.zip(status.other_inbound) {
+        if let Some((proxy_port, rules_port)) =
+            self.inbound_port.zip(status.mismatched_inbound_port)
+        {
             tracing::warn!(
                 "transparent proxy rules redirect inbound traffic to port {rules_port}, but this proxy listens on {proxy_port}, so its services are \
                  unreachable; set `redirectPortInbound: {rules_port}` in the Dataplane, or rerun `torii install transparent-proxy` with \
                  --redirect-inbound-port {proxy_port}"
             );
         }
-        if self.outbound.is_none() {
+        if self.outbound_port.is_none() {
             return;
         }
         if status == RulesStatus::HEALTHY {
             tracing::info!("transparent proxy rules redirect traffic to this proxy");
-        } else if status.installed == RulesPresence::Missing {
+        } else if status.presence == RulesPresence::Missing {
             tracing::warn!(
                 user = rustix::process::geteuid().as_raw(),
                 "no transparent proxy rules are installed for this user; run `torii install transparent-proxy \
@@ -273,12 +279,12 @@ impl Heartbeater {
     }
 
     fn withdraw(&self) {
-        if let Some(heartbeat) = self.heartbeat().take() {
+        if let Some(heartbeat) = self.lock_heartbeat().take() {
             heartbeat.signal_shutdown(&self.resolvers.borrow());
         }
     }
 
-    fn heartbeat(&self) -> std::sync::MutexGuard<'_, Option<Heartbeat>> {
+    fn lock_heartbeat(&self) -> std::sync::MutexGuard<'_, Option<Heartbeat>> {
         // Poisoning is harmless because the value is only ever replaced as a whole.
         self.heartbeat
             .lock()
@@ -297,7 +303,7 @@ async fn warn_about_uncovered_vips(mut table: SharedDnsTable) {
     let Ok(heartbeat) = Heartbeat::new() else {
         return;
     };
-    let mut seen = BTreeSet::new();
+    let mut checked_networks = BTreeSet::new();
     while table.changed().await.is_ok() {
         let examples: Vec<IpAddr> = {
             let table = table.borrow_and_update();
@@ -310,11 +316,11 @@ async fn warn_about_uncovered_vips(mut table: SharedDnsTable) {
             continue;
         }
         for address in examples {
-            let first = match address {
+            let first_octet = match address {
                 IpAddr::V4(address) => address.octets()[0],
                 IpAddr::V6(address) => address.octets()[0],
             };
-            if !seen.insert((address.is_ipv4(), first)) {
+            if !checked_networks.insert((address.is_ipv4(), first_octet)) {
                 continue;
             }
             if matches!(address, IpAddr::V6(address) if !heartbeat.is_redirected(address)) {
@@ -367,9 +373,9 @@ mod tests {
         let heartbeater = Arc::new(Heartbeater {
             heartbeat: Mutex::new(None),
             resolvers: watch::Sender::new(Vec::new()),
-            dns: Some(15053),
-            outbound: Some(port),
-            inbound: None,
+            dns_port: Some(15053),
+            outbound_port: Some(port),
+            inbound_port: None,
         });
         let (fetched, fetched_rx) = watch::channel(None);
         let (served_tx, mut table) = watch::channel(None);
@@ -390,8 +396,8 @@ mod tests {
             suffix: Suffix::default(),
             table_socket: PathBuf::from("/nowhere/names.sock"),
             table_hint: Arc::default(),
-            outbound: None,
-            inbound: None,
+            outbound_port: None,
+            inbound_port: None,
         });
         let mut table = services.dns_table().unwrap();
         assert!(table.has_changed().is_ok(), "the DNS table is being polled");

@@ -30,7 +30,7 @@ const DNS_TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// Returns a message with the expected format.
-pub(crate) fn readiness_address(text: &str) -> Result<SocketAddr, String> {
+pub(crate) fn parse_readiness_address(text: &str) -> Result<SocketAddr, String> {
     let parse = || {
         let (ip, port) = text.rsplit_once(':')?;
         let ip = ip.trim_start_matches('[').trim_end_matches(']');
@@ -195,9 +195,9 @@ mod tests {
             ("fd00::7:9902", "[fd00::7]:9902"),
             ("[fd00::7]:9902", "[fd00::7]:9902"),
         ] {
-            assert_eq!(readiness_address(text), Ok(address.parse().unwrap()));
+            assert_eq!(parse_readiness_address(text), Ok(address.parse().unwrap()));
         }
-        assert!(readiness_address("9902").is_err());
+        assert!(parse_readiness_address("9902").is_err());
     }
 
     #[tokio::test]

@@ -64,9 +64,9 @@ pub struct StartingProxy {
     /// The `kuma.io/service` values of the gateway and inbounds.
     pub services: BTreeSet<String>,
     /// Envoy's port for redirected outbound traffic, if transparent proxying is enabled.
-    pub outbound: Option<u16>,
+    pub outbound_port: Option<u16>,
     /// Envoy's port for redirected inbound traffic, if transparent proxying is enabled.
-    pub inbound: Option<u16>,
+    pub inbound_port: Option<u16>,
     /// Listen address of a zone ingress or egress.
     pub listen_address: Option<SocketAddr>,
 }
@@ -75,7 +75,7 @@ pub struct StartingProxy {
 ///
 /// # Errors
 /// Fails if the file cannot be read.
-pub fn read(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
+pub fn read_input(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
     let text = if path.as_os_str() == "-" {
         let mut text = String::new();
         io::stdin().read_to_string(&mut text).map(|_| text)
@@ -93,9 +93,12 @@ pub fn read(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
 ///
 /// # Errors
 /// Fails if the file cannot be read.
-pub(crate) async fn read_async(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
+pub(crate) async fn read_input_async(
+    flag: &'static str,
+    path: &Path,
+) -> Result<String, DataplaneError> {
     let file = path.to_owned();
-    let read = tokio::task::spawn_blocking(move || read(flag, &file));
+    let read = tokio::task::spawn_blocking(move || read_input(flag, &file));
     read.await
         .map_err(|error| DataplaneError::Run(io::Error::other(error)))?
 }
@@ -188,8 +191,9 @@ impl StartingProxy {
             name: resource.key.name,
             document: json.to_string(),
             services,
-            outbound: port(ports.redirect_port_outbound),
-            inbound: port(ports.redirect_port_inbound).filter(|_| !networking.inbound.is_empty()),
+            outbound_port: port(ports.redirect_port_outbound),
+            inbound_port: port(ports.redirect_port_inbound)
+                .filter(|_| !networking.inbound.is_empty()),
             listen_address: None,
         })
     }
@@ -292,11 +296,11 @@ networking:
         );
         assert_eq!(json["networking"]["admin"]["port"], 9901);
         assert_eq!(proxy.services, BTreeSet::from(["edge-gateway".to_owned()]));
-        assert_eq!(proxy.outbound, None);
+        assert_eq!(proxy.outbound_port, None);
         let ports = "{redirectPortInbound: 15006, redirectPortOutbound: 15001}";
         let redirected = format!("{GATEWAY}  transparentProxying: {ports}\n");
         let proxy = StartingProxy::parse(&redirected, "gw.yaml", &variables()).unwrap();
-        assert_eq!(proxy.outbound, Some(15001));
+        assert_eq!(proxy.outbound_port, Some(15001));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::{
     AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
     LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessPort, ShutdownPlan,
     SocketDir, SocketPaths, StartingProxy, WorkDir, XdsProxy, fetch_bootstrap, find_envoy,
-    patch_bootstrap, read_async, supervise, version, wait_for_port,
+    patch_bootstrap, read_input_async, read_version, supervise, wait_for_port,
 };
 use torii_runtime::process::Launcher;
 
@@ -37,8 +37,8 @@ impl AgentFlags {
                 return Ok(0);
             }
         };
-        let mut command = Launcher::this_binary().command(&prepared.envoy);
-        command.args(self.options().arguments(&prepared.bootstrap));
+        let mut command = Launcher::from_current_exe().command(&prepared.envoy);
+        command.args(self.envoy_options().arguments(&prepared.bootstrap));
         let code = supervise(command, &prepared.shutdown, &mut signals).await?;
         if let Some(logs) = prepared.access_logs {
             logs.finish().await;
@@ -49,11 +49,11 @@ impl AgentFlags {
 
     /// Fetches and writes the Envoy bootstrap and starts the local services.
     async fn prepare(&self) -> Result<PreparedProxy, DataplaneError> {
-        let proxy = self.proxy().await?;
+        let proxy = self.load_proxy().await?;
         let token = match &self.dataplane_token_file {
             Some(path) => {
                 let flag = "--dataplane-token-file";
-                let token = token::from_text(&read_async(flag, path).await?, path);
+                let token = token::from_text(&read_input_async(flag, path).await?, path);
                 let token = token.map_err(|error| DataplaneError::Flag {
                     flag,
                     reason: error.to_string(),
@@ -62,21 +62,21 @@ impl AgentFlags {
             }
             None => None,
         };
-        let ca = read_async("--ca-cert-file", &self.ca_cert_file).await?;
-        let zone = self.zone()?;
+        let ca = read_input_async("--ca-cert-file", &self.ca_cert_file).await?;
+        let zone = self.zone_url()?;
         let transport = HttpTransport::new(&ca).map_err(|error| DataplaneError::Flag {
             flag: "--ca-cert-file",
             reason: error.to_string(),
         })?;
         let envoy = find_envoy(self.envoy.as_deref())?;
-        let envoy_version = version(&envoy).await?;
+        let envoy_version = read_version(&envoy).await?;
         if let Some(address) = proxy.listen_address {
             let shutdown_time = self.min_drain_time.0 + self.drain_time.0 + self.stop_timeout.0;
             wait_for_port(address, (!self.replace).then_some(shutdown_time)).await?;
         }
         let work_dir = WorkDir::create(self.work_dir.as_deref(), &proxy)?;
         let sockets = work_dir.create_socket_dir(&proxy)?;
-        let access_logs = access_logs(sockets.dir(), &proxy);
+        let access_logs = start_access_logs(sockets.dir(), &proxy);
         let dns_server = self.bind_dns_server(&proxy).await?;
         let mut request = ProxyRequest {
             dataplane_token: token
@@ -86,14 +86,14 @@ impl AgentFlags {
             dataplane_token_path: self
                 .dataplane_token_file
                 .as_deref()
-                .map(absolute)
+                .map(absolute_path)
                 .unwrap_or_default(),
             proxy_type: proxy.proxy_type.as_str(),
             dataplane_resource: proxy.document.clone(),
             ca_cert: ca,
             // Envoy creates files in this directory.
-            workdir: absolute(sockets.dir()),
-            system_ca_path: system_ca(),
+            workdir: absolute_path(sockets.dir()),
+            system_ca_path: system_ca_path(),
             ..ProxyRequest::new(&proxy.mesh, &proxy.name, &envoy_version)
         }
         .with_process_identity();
@@ -113,7 +113,7 @@ impl AgentFlags {
             metadata.insert("torii.addresses".to_owned(), addresses.join(","));
         }
         if let Some(logs) = &access_logs {
-            request = request.with_access_log_pipe(absolute(logs.path()));
+            request = request.with_access_log_pipe(absolute_path(logs.path()));
         }
         if dns_server.is_some() {
             request = request.with_dns();
@@ -136,16 +136,17 @@ impl AgentFlags {
         })
         .await?;
         let (admin, xds_socket) = (sockets.admin_socket(), sockets.xds_socket());
-        let local = SocketPaths {
+        let socket_paths = SocketPaths {
             admin: &admin,
-            zone: &xds_socket,
+            xds: &xds_socket,
         };
-        let bootstrap =
-            patch_bootstrap(&bootstrap, local).map_err(|reason| DataplaneError::Rejected {
+        let bootstrap = patch_bootstrap(&bootstrap, socket_paths).map_err(|reason| {
+            DataplaneError::Rejected {
                 address: zone.to_string(),
                 status: 200,
                 reason: format!("invalid bootstrap: {reason}"),
-            })?;
+            }
+        })?;
         let token_file = self.dataplane_token_file.as_deref();
         let envoy_admin = EnvoyAdmin::new(&admin);
         let ca = &request.ca_cert;
@@ -154,23 +155,23 @@ impl AgentFlags {
             path: xds_socket,
             source: io::Error::other(error),
         })?;
-        let local_services = (dns_server.is_some() || proxy.outbound.is_some()).then(|| {
+        let local_services = (dns_server.is_some() || proxy.outbound_port.is_some()).then(|| {
             LocalServices::start(LocalServicesConfig {
                 server: dns_server,
                 suffix: self.dns_authoritative_suffix.clone().unwrap_or_default(),
                 table_socket: sockets.dns_socket(),
                 table_hint: xds_proxy.table_hint(),
-                outbound: proxy.outbound,
-                inbound: proxy.inbound,
+                outbound_port: proxy.outbound_port,
+                inbound_port: proxy.inbound_port,
             })
         });
-        tracing::info!(socket = %admin.display(), "Envoy admin API on Unix socket");
+        tracing::info!(socket = %admin.display(), "configured the Envoy admin API socket");
         let readiness = match self.readiness_address {
             Some(address) => {
                 let probes = self.application_probes.clone();
-                let hostnames = local_services.as_ref().and_then(LocalServices::dns_table);
+                let dns_table = local_services.as_ref().and_then(LocalServices::dns_table);
                 Some(
-                    ReadinessPort::open(address, EnvoyAdmin::new(&admin), hostnames, probes)
+                    ReadinessPort::open(address, EnvoyAdmin::new(&admin), dns_table, probes)
                         .await?,
                 )
             }
@@ -202,7 +203,10 @@ impl AgentFlags {
         &self,
         proxy: &StartingProxy,
     ) -> Result<Option<DnsServer>, DataplaneError> {
-        if !self.dns_enabled.unwrap_or_else(|| proxy.outbound.is_some()) {
+        if !self
+            .dns_enabled
+            .unwrap_or_else(|| proxy.outbound_port.is_some())
+        {
             return Ok(None);
         }
         if proxy.proxy_type != ProxyType::Dataplane {
@@ -223,11 +227,11 @@ impl AgentFlags {
         })
     }
 
-    async fn proxy(&self) -> Result<StartingProxy, DataplaneError> {
+    async fn load_proxy(&self) -> Result<StartingProxy, DataplaneError> {
         let variables: BTreeMap<String, String> = self.variables.iter().cloned().collect();
         let proxy = match (&self.dataplane_file, &self.dataplane, &self.name) {
             (Some(path), ..) => StartingProxy::parse(
-                &read_async("--dataplane-file", path).await?,
+                &read_input_async("--dataplane-file", path).await?,
                 &path.display().to_string(),
                 &variables,
             )?,
@@ -256,7 +260,7 @@ impl AgentFlags {
                     proxy_type,
                     mesh: self.mesh.clone().unwrap_or_default(),
                     name,
-                    outbound: self.redirect_outbound_port,
+                    outbound_port: self.redirect_outbound_port,
                     ..StartingProxy::default()
                 });
             }
@@ -272,7 +276,7 @@ impl AgentFlags {
         })
     }
 
-    fn zone(&self) -> Result<Uri, DataplaneError> {
+    fn zone_url(&self) -> Result<Uri, DataplaneError> {
         if self.cp_address.scheme_str() == Some("https") && self.cp_address.host().is_some() {
             return Ok(self.cp_address.clone());
         }
@@ -285,7 +289,7 @@ impl AgentFlags {
         })
     }
 
-    fn options(&self) -> EnvoyOptions {
+    fn envoy_options(&self) -> EnvoyOptions {
         EnvoyOptions {
             concurrency: self.concurrency,
             log_level: self.envoy_log_level.clone(),
@@ -307,7 +311,7 @@ struct PreparedProxy {
 }
 
 /// Starts the access log pipe. Failure is not fatal because Envoy can run without it.
-fn access_logs(dir: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
+fn start_access_logs(dir: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
     let started = AccessLogs::start(dir, proxy);
     let started = started.inspect_err(|error| {
         tracing::warn!(%error, "failed to create the access log pipe; TCP logging backends will receive no logs");
@@ -315,14 +319,14 @@ fn access_logs(dir: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
     started.ok()
 }
 
-fn absolute(path: &Path) -> String {
+fn absolute_path(path: &Path) -> String {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     path.display().to_string()
 }
 
 /// Returns the path of the system CA bundle, used for backends outside the mesh, or an empty string
 /// if there is none.
-fn system_ca() -> String {
+fn system_ca_path() -> String {
     const PATHS: [&str; 4] = [
         "/etc/ssl/certs/ca-certificates.crt",
         "/etc/pki/tls/certs/ca-bundle.crt",

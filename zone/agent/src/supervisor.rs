@@ -83,7 +83,7 @@ impl ShutdownPlan {
         let started = Instant::now();
         let mut drain = Drain::new(self.drain_time, self.min_drain_time);
         loop {
-            let step = match self.admin.load().await {
+            let step = match self.admin.downstream_load().await {
                 Ok(load) => drain.step(started.elapsed(), load),
                 Err(error) => {
                     tracing::warn!(%error, "failed to read Envoy's active requests; stopping it now");

@@ -25,14 +25,18 @@ pub(crate) fn render(text: &str, variables: &BTreeMap<String, String>) -> Result
         let (inside, after) = inside
             .split_once(close)
             .ok_or_else(|| format!("line {line}: `{open}` has no closing `{close}`"))?;
-        rendered.push_str(&value(inside.trim(), line, variables)?);
+        rendered.push_str(&expand_tag(inside.trim(), line, variables)?);
         rest = after;
     }
     rendered.push_str(rest);
     Ok(rendered)
 }
 
-fn value(tag: &str, line: usize, variables: &BTreeMap<String, String>) -> Result<String, String> {
+fn expand_tag(
+    tag: &str,
+    line: usize,
+    variables: &BTreeMap<String, String>,
+) -> Result<String, String> {
     let key = match tag.chars().next() {
         // A Mustache comment.
         Some('!') => return Ok(String::new()),

@@ -49,7 +49,7 @@ async fn fetch_retries_and_reports_each_reason_once() {
         StubReply::respond(200, BOOTSTRAP_RESPONSE),
     ];
     let zone = StubServer::https(&replies).await;
-    let (result, reasons) = fetch_from(&zone.url(), &zone.ca, Duration::from_secs(60)).await;
+    let (result, reasons) = fetch_from(&zone.url(), &zone.ca_pem, Duration::from_secs(60)).await;
     assert_eq!(result.unwrap(), b"node: {}\n");
     assert_eq!(reasons.len(), 2, "{reasons:?}");
     assert!(
@@ -71,7 +71,7 @@ async fn fetch_retries_and_reports_each_reason_once() {
 async fn rejection_stops_retries_with_zone_message() {
     let zone =
         StubServer::https(&[StubReply::respond(422, "mesh: mesh \"x\" does not exist")]).await;
-    let (result, reasons) = fetch_from(&zone.url(), &zone.ca, Duration::from_secs(60)).await;
+    let (result, reasons) = fetch_from(&zone.url(), &zone.ca_pem, Duration::from_secs(60)).await;
     let error = result.unwrap_err().to_string();
     assert!(
         error.contains("422") && error.contains("mesh \"x\" does not exist"),

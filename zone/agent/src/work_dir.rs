@@ -209,10 +209,10 @@ impl TempRunDir {
 /// Removes the directories left by this user's killed processes, ignoring errors.
 fn remove_stale(parent: &Path, user: u32) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        let is_ours = entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())
+        let is_candidate = entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())
             // This does not follow symlinks, which other users can create here.
             && entry.metadata().is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == user);
-        if !is_ours {
+        if !is_candidate {
             continue;
         }
         let lock = File::open(entry.path().join(LOCK_FILE));

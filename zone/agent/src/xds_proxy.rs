@@ -223,7 +223,7 @@ impl StreamForwarder {
         head.uri = Uri::from_parts(uri).map_err(|error| error.to_string())?;
         head.version = Version::HTTP_2;
         head.headers.remove(AUTHORIZATION);
-        if let Some(token) = self.token()? {
+        if let Some(token) = self.reload_token()? {
             let mut value =
                 HeaderValue::try_from(token.expose()).map_err(|error| error.to_string())?;
             value.set_sensitive(true);
@@ -232,7 +232,7 @@ impl StreamForwarder {
         Ok(Request::from_parts(head, body))
     }
 
-    fn token(&self) -> Result<Option<RedactedString>, String> {
+    fn reload_token(&self) -> Result<Option<RedactedString>, String> {
         let Some(file) = &self.token_file else {
             return Ok(None);
         };
@@ -280,13 +280,13 @@ fn log_grpc_error(last_error: &Mutex<String>, headers: &HeaderMap) -> bool {
         return false;
     }
     let message = headers.get("grpc-message").map(HeaderValue::as_bytes);
-    let message = decode(message.unwrap_or(b"no reason given"));
+    let message = decode_grpc_message(message.unwrap_or(b"no reason given"));
     log_error(last_error, &message);
     true
 }
 
 /// Decodes a percent-encoded `grpc-message` and escapes it for logging.
-fn decode(message: &[u8]) -> String {
+fn decode_grpc_message(message: &[u8]) -> String {
     let mut bytes = Vec::with_capacity(message.len());
     let mut rest = message;
     while let Some((first, after)) = rest.split_first() {

@@ -89,7 +89,7 @@ impl UpstreamResolvers {
             };
             match tokio::time::timeout(timeout, exchange).await {
                 Ok(Ok(answer)) => {
-                    self.unresponsive().remove(&server);
+                    self.lock_unresponsive().remove(&server);
                     if !is_retryable_error(&answer) {
                         return Some(answer);
                     }
@@ -99,7 +99,7 @@ impl UpstreamResolvers {
                     }
                 }
                 Err(_) if timeout == QUERY_TIMEOUT => {
-                    self.unresponsive().insert(server, Instant::now());
+                    self.lock_unresponsive().insert(server, Instant::now());
                 }
                 // Neither case marks the resolver as unresponsive: an immediate error causes no
                 // delay, and a resolver that misses the short timeout may just be far away.
@@ -110,11 +110,11 @@ impl UpstreamResolvers {
     }
 
     fn is_unresponsive(&self, server: SocketAddr) -> bool {
-        let since = self.unresponsive().get(&server).copied();
+        let since = self.lock_unresponsive().get(&server).copied();
         since.is_some_and(|since| since.elapsed() < UNRESPONSIVE_PERIOD)
     }
 
-    fn unresponsive(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Instant>> {
+    fn lock_unresponsive(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Instant>> {
         // Poisoning is harmless, because each update is a single map operation.
         self.unresponsive
             .lock()
@@ -139,7 +139,7 @@ async fn query_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
         if is_response_to(&answer[..length], &sent) {
             answer.truncate(length);
             answer.shrink_to_fit();
-            return Ok(with_id(&answer, id(query)));
+            return Ok(with_id(&answer, message_id(query)));
         }
     }
 }
@@ -150,7 +150,7 @@ async fn query_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     write_message(&mut stream, &sent).await?;
     let answer = read_message(&mut stream).await?;
     match is_response_to(&answer, &sent) {
-        true => Ok(with_id(&answer, id(query))),
+        true => Ok(with_id(&answer, message_id(query))),
         false => Err(io::ErrorKind::InvalidData.into()),
     }
 }
@@ -170,7 +170,7 @@ pub(crate) async fn read_message(stream: &mut TcpStream) -> io::Result<Vec<u8>> 
     Ok(message)
 }
 
-fn id(message: &[u8]) -> u16 {
+fn message_id(message: &[u8]) -> u16 {
     message
         .first_chunk()
         .map_or(0, |bytes| u16::from_be_bytes(*bytes))

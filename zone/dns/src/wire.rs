@@ -81,17 +81,17 @@ pub(crate) fn cname_target(answer: &[u8]) -> Option<Name> {
 
 /// Returns `true` if the packet is a response with the query's ID and either the same question or
 /// none.
-pub(crate) fn is_response_to(answer: &[u8], question: &[u8]) -> bool {
+pub(crate) fn is_response_to(answer: &[u8], query: &[u8]) -> bool {
     let read = |packet| {
         let mut decoder = BinDecoder::new(packet);
         let header = Header::read(&mut decoder).ok()?;
         Some((header, Query::read(&mut decoder).ok()))
     };
-    let Some(((answer, repeated), (question, original))) = read(answer).zip(read(question)) else {
+    let Some(((answer, repeated), (query, original))) = read(answer).zip(read(query)) else {
         return false;
     };
     answer.message_type == MessageType::Response
-        && answer.id == question.id
+        && answer.id == query.id
         && (answer.counts.queries == 0 || repeated == original)
 }
 

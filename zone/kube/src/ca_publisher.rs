@@ -12,7 +12,7 @@ use torii_runtime::Backoff;
 use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
 use crate::proxy::CA_FILE;
 
-const SECRET: &str = "torii-zone-authority";
+const SECRET_NAME: &str = "torii-zone-authority";
 
 /// Writes the PEM certificate to the Secret and restores it if it is changed or deleted. Never
 /// returns.
@@ -21,31 +21,31 @@ pub(crate) async fn publish(api: &ClusterApi, namespace: &str, ca: &str) {
     let secret = &json!({
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": { "name": SECRET, "namespace": namespace },
+        "metadata": { "name": SECRET_NAME, "namespace": namespace },
         "data": { CA_FILE: BASE64.encode(ca) },
     });
     let target = WatchTarget {
-        fields: format!("metadata.name={SECRET}"),
+        fields: format!("metadata.name={SECRET_NAME}"),
         ..WatchTarget::all(collection.clone())
     };
     let on_event = |event: WatcherEvent<Value>| async move {
         let current = match &event {
-            WatcherEvent::Listed(object) => object.first(),
+            WatcherEvent::Listed(secrets) => secrets.first(),
             WatcherEvent::Applied(object) => Some(object),
             WatcherEvent::Deleted(_) => None,
         };
         if current.is_none_or(|current| current["data"][CA_FILE] != secret["data"][CA_FILE]) {
-            write(api, collection, secret).await;
+            apply_with_retry(api, collection, secret).await;
         }
         true
     };
     watch_objects(api.clone(), target, on_event).await;
 }
 
-async fn write(api: &ClusterApi, collection: &Collection, secret: &Value) {
+async fn apply_with_retry(api: &ClusterApi, collection: &Collection, secret: &Value) {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
-    while let Err(error) = api.apply::<Value>(collection, SECRET, secret).await {
-        tracing::warn!(%error, "failed to write Secret {SECRET}; new zone ingress and egress pods cannot start without it");
+    while let Err(error) = api.apply::<Value>(collection, SECRET_NAME, secret).await {
+        tracing::warn!(%error, "failed to write Secret {SECRET_NAME}; new zone ingress and egress pods cannot start without it");
         backoff.wait().await;
     }
 }
@@ -58,7 +58,7 @@ mod tests {
     #[tokio::test]
     async fn ca_secret_is_recreated_after_deletion() {
         let (cluster, api) = FakeApiServer::start().await;
-        let secret = ("secrets", "system", SECRET);
+        let secret = ("secrets", "system", SECRET_NAME);
         let wait_for_secret =
             || cluster.wait_for(secret, |secret| secret["data"][CA_FILE] == "cGVt");
         let scenario = async {

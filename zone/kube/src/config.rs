@@ -10,8 +10,7 @@ use http::Uri;
 #[derive(Args, Clone, Debug)]
 pub(crate) struct KubeFlags {
     /// Context file of the control plane (zone or global) that Kubernetes objects are synced to,
-    /// found in its data directory. Startup waits
-    /// until the file exists
+    /// found in its data directory. Startup waits until the file exists
     #[arg(
         long,
         alias = "plane-context",
@@ -55,8 +54,7 @@ pub(crate) struct KubeFlags {
     )]
     pub(crate) namespace: String,
     /// Service names of the global control plane nodes. Nodes that are not members yet or have lost
-    /// their data get a join token in the Secret
-    /// torii-join-tokens
+    /// their data get a join token in the Secret torii-join-tokens
     #[arg(
         long,
         env = "TORII_KUBE_GLOBAL_NODES",
@@ -131,8 +129,8 @@ pub(crate) struct FailoverFlags {
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
     /// URL of the leader's REST API, e.g. `https://torii-zone.torii-system:5692`. A standby
-    /// replicates the leader's state from it, so it can take
-    /// over while the global control plane is unreachable
+    /// replicates the leader's state from it, so it can take over while the global control plane is
+    /// unreachable
     #[arg(long, env = "TORII_KUBE_LEADER_ADDRESS", value_name = "URL")]
     pub(crate) leader_address: Option<Uri>,
     /// Listen address of the control plane's /healthy, /ready and /metrics. This command serves

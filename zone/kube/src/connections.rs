@@ -44,8 +44,7 @@ impl ControlPlaneClients {
     }
 
     /// Returns each control plane with the kinds to sync to it. For example, a global control plane
-    /// rejects Dataplanes, so they go to the
-    /// colocated zone.
+    /// rejects Dataplanes, so they go to the colocated zone.
     pub(crate) fn sync_targets(&self) -> Vec<(&ConnectedControlPlane, Vec<&'static Descriptor>)> {
         let zone = self.zone.as_ref().map(|zone| (zone, zone.status.mode()));
         let mode = self.primary.status.mode();
@@ -67,7 +66,7 @@ impl ControlPlaneClients {
     pub(crate) async fn wait_for_disconnect(&self) -> &'static str {
         let mut last_response = Instant::now();
         // Digest of the last trust bundle acknowledged to the global control plane.
-        let mut acked = None;
+        let mut acked_digest = None;
         while last_response.elapsed() < UNHEALTHY_TIMEOUT {
             sleep(HEALTH_CHECK_INTERVAL).await;
             let colocated = async { ping(self.zone.as_ref()?).await };
@@ -81,22 +80,22 @@ impl ControlPlaneClients {
                 return "the control plane rejected the token";
             }
             // Check after the response. A node writes a bundle to disk before advertising it, so an
-            // unchanged file means that the advertised bundle is
-            // already trusted.
+            // unchanged file means that the advertised bundle is already trusted.
             if self.primary.trust_bundle_changed() {
                 return "the trust bundle of the global control plane changed";
             }
             let Some(Ok(advertised)) = response else {
                 continue;
             };
-            if let Some(digest) = advertised.filter(|advertised| acked.as_ref() != Some(advertised))
+            if let Some(digest) =
+                advertised.filter(|advertised| acked_digest.as_ref() != Some(advertised))
                 && let Ok(Ok(())) = timeout(
                     HEALTH_CHECK_INTERVAL,
                     self.primary.ack_trust_bundle(&digest),
                 )
                 .await
             {
-                acked = Some(digest);
+                acked_digest = Some(digest);
             }
             last_response = Instant::now();
         }

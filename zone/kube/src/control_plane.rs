@@ -284,8 +284,7 @@ impl ControlPlaneClient {
     }
 
     /// Waits until the control plane's revision exceeds `after`. This includes changes to internal
-    /// state that the API does not expose, such as the
-    /// trusted global CAs and VIP allocations.
+    /// state that the API does not expose, such as the trusted global CAs and VIP allocations.
     pub(crate) async fn wait_for_revision_after(
         &self,
         after: u64,
@@ -328,9 +327,9 @@ impl ControlPlaneClient {
                 .push(bytes)
                 .map_err(|error| ControlPlaneError::Codec(error.to_owned()))?
             {
-                let changes: ChangeBatch = decode(&line)?;
-                if predicate(&changes) {
-                    return Ok(changes);
+                let batch: ChangeBatch = decode(&line)?;
+                if predicate(&batch) {
+                    return Ok(batch);
                 }
             }
         }

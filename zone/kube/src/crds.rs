@@ -1,9 +1,8 @@
 //! CustomResourceDefinitions, generated from the resource registry.
 //!
 //! The schemas declare only the fields that the API server needs, and preserve unknown fields.
-//! Validation is left to the webhook and the
-//! control plane, because tightening a schema makes existing objects that violate it impossible to
-//! delete (kubernetes §D).
+//! Validation is left to the webhook and the control plane, because tightening a schema makes
+//! existing objects that violate it impossible to delete (kubernetes §D).
 
 mod instance;
 #[cfg(test)]

@@ -79,7 +79,7 @@ impl EventRecorder {
         let now = clock::now();
         let _ = self
             .0
-            .try_send(event(object, is_warning, reason, message, now));
+            .try_send(build_event(object, is_warning, reason, message, now));
     }
 
     /// Queues an Event for each condition that changed between the two statuses.
@@ -95,7 +95,7 @@ impl EventRecorder {
     }
 }
 
-fn event(
+fn build_event(
     object: &InvolvedObject,
     is_warning: bool,
     reason: &str,
@@ -184,16 +184,16 @@ mod tests {
 
     #[test]
     fn event_for_cluster_scoped_object_uses_default_namespace() {
-        let subject = InvolvedObject::custom("MeshGateway", ("", "edge", "u-1"));
-        let built = event(
-            &subject,
+        let object = InvolvedObject::custom("MeshGateway", ("", "edge", "u-1"));
+        let event = build_event(
+            &object,
             true,
             "Invalid",
             &"é".repeat(1_000),
             jiff::Timestamp::UNIX_EPOCH,
         );
-        assert_eq!(built["metadata"]["namespace"], "default");
-        assert_eq!(built["involvedObject"]["namespace"], "");
-        assert_eq!(built["message"].as_str().unwrap().len(), 1_000);
+        assert_eq!(event["metadata"]["namespace"], "default");
+        assert_eq!(event["involvedObject"]["namespace"], "");
+        assert_eq!(event["message"].as_str().unwrap().len(), 1_000);
     }
 }

@@ -1,8 +1,8 @@
 //! `torii-kube failover`: active/standby failover for a zone control plane.
 //!
-//! Several pods back one zone, and the control plane runs in one of them. If that pod is lost,
-//! another takes over with the zone's CA and
-//! keys, and restores the remaining state from the global control plane.
+//! Several pods back one zone, and the control plane runs in one of them. If that pod fails,
+//! another takes over with the zone's CA and keys, and restores the remaining state from the global
+//! control plane.
 
 mod child;
 mod dir_watch;

@@ -2,8 +2,7 @@
 //! (kubernetes §1).
 //!
 //! Only `controller` and `pod_failures` do I/O. The other modules compute the desired objects from
-//! the instance, the MeshGateways and the
-//! observed state.
+//! the instance, the MeshGateways and the observed state.
 
 mod cache;
 mod controller;

@@ -1,6 +1,5 @@
 //! Issues join tokens for global control plane nodes that are not members yet or may have lost
-//! their data. The tokens are stored in a Secret
-//! that the nodes' pods read.
+//! their data. The tokens are stored in a Secret that the nodes' pods read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -186,20 +185,23 @@ async fn reconcile(
 /// Returns the next node that needs a join token and has no valid one.
 ///
 /// Unreachable members never block other nodes, because they can be down for days and never use
-/// their tokens. New nodes get tokens one at a
-/// time, because one of two concurrent joins can be lost.
+/// their tokens. New nodes get tokens one at a time, because one of two concurrent joins can be
+/// lost.
 fn next_without_token<'a>(
     nodes: &'a [String],
     (is_healthy, is_member): (impl Fn(&str) -> bool, impl Fn(&str) -> bool),
     expirations: &BTreeMap<String, Timestamp>,
     now: Timestamp,
 ) -> Option<&'a String> {
-    let lost = nodes
+    let unhealthy = nodes
         .iter()
         .filter(|node| is_member(node) && !is_healthy(node));
     let new = nodes.iter().find(|node| !is_member(node));
-    lost.chain(new)
-        .find(|node| expirations.get(*node).is_none_or(|until| *until <= now))
+    unhealthy.chain(new).find(|node| {
+        expirations
+            .get(*node)
+            .is_none_or(|expires_at| *expires_at <= now)
+    })
 }
 
 fn token_expirations(secret: &Value) -> BTreeMap<String, Timestamp> {
@@ -208,7 +210,7 @@ fn token_expirations(secret: &Value) -> BTreeMap<String, Timestamp> {
         entries.and_then(|entries| serde_json::from_str(entries).ok());
     let entries = entries.unwrap_or_default().into_iter();
     entries
-        .filter_map(|(node, until)| Some((node, until.parse().ok()?)))
+        .filter_map(|(node, expires_at)| Some((node, expires_at.parse().ok()?)))
         .collect()
 }
 
@@ -217,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_nodes_get_tokens_one_at_time() {
+    fn new_nodes_get_tokens_one_at_a_time() {
         let nodes = ["a", "b", "c"].map(str::to_owned);
         let annotation = r#"{"b":"2026-12-21T12:00:00Z","c":"2026-12-20T12:00:00Z"}"#;
         let secret =
@@ -238,10 +240,10 @@ mod tests {
     #[test]
     fn unreachable_member_does_not_block_other_tokens() {
         let nodes = ["a", "b", "c", "d", "e"].map(str::to_owned);
-        let next = |members: &str, lost: &str, has_token: &str| {
+        let next = |members: &str, unhealthy: &str, has_token: &str| {
             let expirations = has_token.chars().map(|node| (node.into(), Timestamp::MAX));
             let is_member = |node: &str| members.contains(node);
-            let is_healthy = |node: &str| is_member(node) && !lost.contains(node);
+            let is_healthy = |node: &str| is_member(node) && !unhealthy.contains(node);
             let now = Timestamp::UNIX_EPOCH;
             next_without_token(&nodes, (is_healthy, is_member), &expirations.collect(), now)
                 .map(String::as_str)

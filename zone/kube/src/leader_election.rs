@@ -35,13 +35,13 @@ pub(crate) struct LeaderElector {
     /// Last renewal by another holder, by that holder's clock.
     renewed_elsewhere: Option<SystemTime>,
     /// The `acquireTime` that this replica last wrote. It remains in the Lease after a release.
-    acquired: Option<Value>,
+    last_acquire_time: Option<Value>,
     /// The Lease as last written. A renewal skips the read, and fails with a conflict if another
     /// replica has taken over.
-    written: Option<Value>,
+    last_written: Option<Value>,
     /// Time at which the last successful write was sent. Other replicas can see the write long
     /// before its response arrives.
-    renewed: Option<Instant>,
+    last_renewed_at: Option<Instant>,
 }
 
 /// What to do with an observed Lease.
@@ -53,13 +53,13 @@ enum LeaseAction {
     Wait,
 }
 
-/// Decides whether to write a Lease whose spec has not changed for `unchanged`.
-fn decide(spec: &Value, identity: &str, unchanged: Duration) -> LeaseAction {
+/// Decides whether to write a Lease whose spec has not changed for the given duration.
+fn decide(spec: &Value, identity: &str, unchanged_for: Duration) -> LeaseAction {
     let holder = spec["holderIdentity"].as_str().unwrap_or_default();
-    let seconds = spec["leaseDurationSeconds"]
+    let lease_duration = spec["leaseDurationSeconds"]
         .as_u64()
         .map_or(LEASE_DURATION, Duration::from_secs);
-    if holder.is_empty() || holder == identity || unchanged > seconds {
+    if holder.is_empty() || holder == identity || unchanged_for > lease_duration {
         LeaseAction::Write
     } else {
         LeaseAction::Wait
@@ -95,9 +95,9 @@ impl LeaderElector {
             identity: identity.to_owned(),
             observed: None,
             renewed_elsewhere: None,
-            acquired: None,
-            written: None,
-            renewed: None,
+            last_acquire_time: None,
+            last_written: None,
+            last_renewed_at: None,
         }
     }
 
@@ -125,7 +125,7 @@ impl LeaderElector {
     /// Renews the Lease until it is lost or the renew deadline passes. The caller must then stop
     /// the work that the Lease protects.
     pub(crate) async fn hold(&mut self) {
-        while let Some(renewed) = self.renewed
+        while let Some(renewed) = self.last_renewed_at
             && renewed.elapsed() < RENEW_DEADLINE
         {
             tokio::time::sleep(RETRY_PERIOD).await;
@@ -172,9 +172,9 @@ impl LeaderElector {
 
     /// Returns the renewal time in `spec` unless this replica wrote it. A released Lease still
     /// shows when its holder was last alive.
-    fn renewal_of_another(&self, spec: &Value) -> Option<SystemTime> {
+    fn other_holder_renew_time(&self, spec: &Value) -> Option<SystemTime> {
         let is_holder = spec["holderIdentity"] == self.identity.as_str()
-            || self.acquired.as_ref() == Some(&spec["acquireTime"]);
+            || self.last_acquire_time.as_ref() == Some(&spec["acquireTime"]);
         let renewed: Timestamp = spec["renewTime"].as_str()?.parse().ok()?;
         (!is_holder).then(|| renewed.into())
     }
@@ -206,7 +206,7 @@ impl LeaderElector {
             Some((observed, since)) if observed == spec => *since,
             _ => {
                 let since = Instant::now();
-                self.renewed_elsewhere = self.renewal_of_another(spec);
+                self.renewed_elsewhere = self.other_holder_renew_time(spec);
                 self.observed = Some((spec.clone(), since));
                 since
             }
@@ -216,7 +216,7 @@ impl LeaderElector {
 
     /// Tries to acquire or renew the Lease. Returns `true` if this replica holds it.
     pub(crate) async fn try_acquire_or_renew(&mut self) -> Result<bool, ApiError> {
-        if let Some(lease) = self.written.take()
+        if let Some(lease) = self.last_written.take()
             && self.write(lease, true).await?
         {
             return Ok(true);
@@ -240,13 +240,13 @@ impl LeaderElector {
     /// since it was read.
     async fn write(&mut self, mut lease: Value, exists: bool) -> Result<bool, ApiError> {
         lease["spec"] = holder_spec(&lease["spec"], &self.identity, clock::now());
-        self.acquired = Some(lease["spec"]["acquireTime"].clone());
+        self.last_acquire_time = Some(lease["spec"]["acquireTime"].clone());
         let sent_at = Instant::now();
         let written = self.api.put(&self.collection, self.name, &lease, exists);
         match written.await {
             Ok(written) => {
-                self.written = Some(written);
-                self.renewed = Some(sent_at);
+                self.last_written = Some(written);
+                self.last_renewed_at = Some(sent_at);
                 Ok(true)
             }
             // Another replica updated the Lease first, or it was deleted.
@@ -281,7 +281,7 @@ mod tests {
         assert!(second.renewed_elsewhere().is_some());
         // A Lease that this replica released says nothing about other replicas.
         second.release().await;
-        second.written = None;
+        second.last_written = None;
         assert!(second.try_acquire_or_renew().await.unwrap());
         assert_eq!(second.renewed_elsewhere(), None);
     }
@@ -298,12 +298,12 @@ mod tests {
         };
         let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
         let mut pod = LeaderElector::new(api, "lease", "system", "a");
-        pod.written = Some(json!({}));
+        pod.last_written = Some(json!({}));
         assert!(pod.try_acquire_or_renew().await.unwrap());
-        assert!(pod.renewed < *received_at.lock().unwrap());
+        assert!(pod.last_renewed_at < *received_at.lock().unwrap());
 
         // The response took so long that the Lease is about to expire.
-        pod.renewed = Instant::now().checked_sub(RENEW_DEADLINE);
+        pod.last_renewed_at = Instant::now().checked_sub(RENEW_DEADLINE);
         assert!(pod.hold().now_or_never().is_some());
     }
 

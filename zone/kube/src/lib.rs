@@ -1,10 +1,9 @@
 //! Kubernetes controllers and admission webhooks for Torii.
 //!
 //! They run as a separate binary, `torii-kube`, so the control plane does not depend on Kubernetes.
-//! The controllers use the
-//! control plane's public REST API like any other client, and build API server requests with the
-//! `kube` crate's types.
-//! Reconciliation logic is pure, and I/O is confined to the client modules.
+//! The controllers use the control plane's public REST API like any other client, and build API
+//! server requests with the `kube` crate's types. Reconciliation logic is pure, and I/O is confined
+//! to the client modules.
 
 mod api;
 mod ca_publisher;

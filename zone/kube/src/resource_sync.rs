@@ -2,8 +2,8 @@
 //! object's status.
 //!
 //! The Kubernetes object is the source of truth, so changes made directly in the control plane are
-//! overwritten. The control plane rejects
-//! kinds that it does not own, and its reason appears in the status.
+//! overwritten. The control plane rejects kinds that it does not own, and its reason appears in the
+//! status.
 
 mod controller;
 mod convert;

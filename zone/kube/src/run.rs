@@ -94,7 +94,7 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
 }
 
 /// Serves the webhooks, and runs the controllers while this replica holds the Lease. Reconnects
-/// whenever the control plane is lost.
+/// whenever the connection to the control plane fails.
 async fn serve(
     flags: KubeFlags,
     api: ClusterApi,
@@ -162,7 +162,7 @@ async fn run_controllers(
         tracing::info!("acquired Lease; starting controllers");
         let controllers = Box::pin(async {
             let (events, event_writer) = EventRecorder::new(api.clone());
-            let mut objects = JoinSet::new();
+            let mut sync_tasks = JoinSet::new();
             for (target, kinds) in clients.sync_targets() {
                 let context = ResourceSyncContext {
                     api: api.clone(),
@@ -173,14 +173,14 @@ async fn run_controllers(
                 };
                 // Spawn a separate task, so that the thread that reads an event also runs the sync
                 // and the change does not wait for another thread.
-                objects.spawn(async move {
+                sync_tasks.spawn(async move {
                     supervise("objects", || resource_sync::run(context.clone())).await;
                 });
             }
             match clients.zone() {
                 // Only zones have proxies.
                 None => {
-                    tokio::join!(objects.join_next(), event_writer);
+                    tokio::join!(sync_tasks.join_next(), event_writer);
                 }
                 Some(zone) => {
                     let ca_task = ca_publisher::publish(api, &flags.namespace, &zone.ca);
@@ -200,7 +200,13 @@ async fn run_controllers(
                         instance_context(flags, api, (zone, origin.cluster.clone()), events);
                     let instances =
                         supervise("instances", || gateway_instance::run(context.clone()));
-                    tokio::join!(objects.join_next(), instances, pods, event_writer, ca_task);
+                    tokio::join!(
+                        sync_tasks.join_next(),
+                        instances,
+                        pods,
+                        event_writer,
+                        ca_task
+                    );
                 }
             }
         });
@@ -231,8 +237,8 @@ async fn supervise<F: Future<Output = ()>>(controller: &str, start: impl Fn() ->
 }
 
 /// Idle timeout of webhook connections. It exceeds the API server's own 90 s, because closing first
-/// can race with a request that the API server
-/// does not retry. A new connection also costs more than most requests.
+/// can race with a request that the API server does not retry. A new connection also costs more
+/// than most requests.
 const WEBHOOK_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Starts the webhook server and returns its CA certificate, or `None` if it cannot start. The

@@ -1,10 +1,8 @@
 //! Admission webhooks. The validating webhook checks custom resources, so that `kubectl apply`
-//! fails immediately. The mutating webhook injects
-//! sidecars into pods.
+//! fails immediately. The mutating webhook injects sidecars into pods.
 //!
 //! The control plane validates each object again when `resource_sync` writes it, because the
-//! webhook can be bypassed and cannot see other
-//! resources.
+//! webhook can be bypassed and cannot see other resources.
 
 mod certs;
 mod server;

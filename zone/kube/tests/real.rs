@@ -1,10 +1,9 @@
 //! Runs `torii-kube` against a real API server and real control planes. Checks that objects applied
-//! with `kubectl` reach the control planes, and
-//! that a MeshGatewayInstance gets its pods.
+//! with `kubectl` reach the control planes, and that a MeshGatewayInstance gets its pods.
 //!
 //! `TORII_CLUSTER_PROGRAMS` must name a directory with etcd, kube-apiserver,
-//! kube-controller-manager and kubectl, and `torii` must be built
-//! next to `torii-kube`. Otherwise the test is skipped. There is no node, so the pods never run.
+//! kube-controller-manager and kubectl, and `torii` must be built next to `torii-kube`. Otherwise
+//! the test is skipped. There is no node, so the pods never run.
 
 #![expect(clippy::unwrap_used, reason = "tests and their helpers")]
 
@@ -21,9 +20,9 @@ use torii_auth::tls::Ca;
 /// Timeout for each condition that the test waits for.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Loopback addresses reserved for this test, so that every process can use its default ports.
-const CLUSTER: &str = "127.0.39.1";
-const GLOBAL: &str = "127.0.39.2";
-const ZONE: &str = "127.0.39.3";
+const CLUSTER_IP: &str = "127.0.39.1";
+const GLOBAL_IP: &str = "127.0.39.2";
+const ZONE_IP: &str = "127.0.39.3";
 
 const MANIFESTS: &str = include_str!("../../../deploy/kubernetes/torii-kube.yaml");
 const OBJECTS: &str = "
@@ -109,10 +108,10 @@ impl Fixture {
 
     fn start(&mut self, program: &Path, arguments: &str) {
         let command = self.command(program, arguments);
-        self.run(command);
+        self.spawn(command);
     }
 
-    fn run(&mut self, mut command: Command) {
+    fn spawn(&mut self, mut command: Command) {
         let log = File::create(self.path(&format!("{}.log", self.children.len()))).unwrap();
         let command = command.stdout(log.try_clone().unwrap()).stderr(log);
         self.children.push(ChildGuard(command.spawn().unwrap()));
@@ -181,18 +180,18 @@ impl Fixture {
         std::fs::write(self.path("accounts.crt"), key.certificate_pem()).unwrap();
         std::fs::write(self.path("tokens.csv"), "test,admin,admin,system:masters\n").unwrap();
         std::fs::write(self.path("kubeconfig"), kubeconfig("test")).unwrap();
-        let clients = format!("http://{CLUSTER}:2379");
+        let clients = format!("http://{CLUSTER_IP}:2379");
         self.start(
             &bin_dir.join("etcd"),
             &format!(
                 "--data-dir=etcd --unsafe-no-fsync --listen-client-urls={clients} --advertise-client-urls={clients}
-                 --listen-peer-urls=http://{CLUSTER}:2380"
+                 --listen-peer-urls=http://{CLUSTER_IP}:2380"
             ),
         );
         self.start(
             &bin_dir.join("kube-apiserver"),
             &format!(
-                "--etcd-servers={clients} --bind-address={CLUSTER} --advertise-address={CLUSTER} --cert-dir=.
+                "--etcd-servers={clients} --bind-address={CLUSTER_IP} --advertise-address={CLUSTER_IP} --cert-dir=.
                  --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/16 --authorization-mode=RBAC
                  --token-auth-file=tokens.csv --service-account-issuer=https://kubernetes.default.svc
                  --service-account-key-file=accounts.crt --service-account-signing-key-file=accounts.key"
@@ -208,14 +207,14 @@ impl Fixture {
     /// Starts a global control plane and one zone.
     fn start_control_planes(&mut self) {
         let torii = self.torii.clone();
-        self.start(&torii, &format!("global run --address {GLOBAL}"));
+        self.start(&torii, &format!("global run --address {GLOBAL_IP}"));
         self.wait_for(&torii, "get meshes", |meshes| meshes.contains("default"));
         let token = self.exec(&torii, "generate zone-token --zone east", "");
         std::fs::write(self.path("east.token"), token.unwrap()).unwrap();
         self.start(
             &torii,
             &format!(
-                "zone run --name east --address {ZONE} --token-file east.token --global-address grpcs://{GLOBAL}:5685"
+                "zone run --name east --address {ZONE_IP} --token-file east.token --global-address grpcs://{GLOBAL_IP}:5685"
             ),
         );
     }
@@ -232,19 +231,19 @@ impl Fixture {
         let mut command = self.command(
             Path::new(env!("CARGO_BIN_EXE_torii-kube")),
             &format!(
-                "run --control-plane-context .local/share/torii/global/context.yaml --diagnostics-address {CLUSTER}:5690
-                 --zone-context .local/share/torii/zone-east/context.yaml --webhook-address {CLUSTER}:5443"
+                "run --control-plane-context .local/share/torii/global/context.yaml --diagnostics-address {CLUSTER_IP}:5690
+                 --zone-context .local/share/torii/zone-east/context.yaml --webhook-address {CLUSTER_IP}:5443"
             ),
         );
         command.env("KUBECONFIG", self.path("own"));
-        self.run(command);
+        self.spawn(command);
     }
 }
 
 fn kubeconfig(token: &str) -> String {
     format!(
         "{{ apiVersion: v1, kind: Config, current-context: it, contexts: [{{ name: it, context: {{ cluster: it, user: it }} }}],
-            clusters: [{{ name: it, cluster: {{ server: 'https://{CLUSTER}:6443', certificate-authority: apiserver.crt }} }}],
+            clusters: [{{ name: it, cluster: {{ server: 'https://{CLUSTER_IP}:6443', certificate-authority: apiserver.crt }} }}],
             users: [{{ name: it, user: {{ token: '{token}' }} }}] }}"
     )
 }

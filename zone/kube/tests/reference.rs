@@ -1,11 +1,6 @@
 //! Generates `docs/reference/torii-kube.md` with the same code as the reference of `torii`.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers may panic")]
-
-#[path = "../../../cli/tests/docs/reference/commands.rs"]
-mod commands;
-#[path = "../../../cli/tests/docs/reference/page.rs"]
-mod page;
+use torii_testing::{cli_reference, reference_page};
 
 const INTRODUCTION: &str = "\
 # torii-kube CLI
@@ -17,6 +12,6 @@ need the [Helm values](helm-values.md). The Variable column names the environmen
 fn page_is_up_to_date() {
     let mut command = torii_kube::command();
     command.build();
-    let sections = commands::sections(&command, &[], "");
-    page::check("torii-kube.md", &[INTRODUCTION.to_owned(), sections]);
+    let sections = cli_reference::sections(&command, &[], "");
+    reference_page::check("torii-kube.md", &[INTRODUCTION.to_owned(), sections]);
 }

@@ -19,7 +19,7 @@ pub struct ViewChanges {
     /// Services whose upstreams changed.
     pub services: BTreeSet<Arc<str>>,
     /// Hostnames that were added, removed or retargeted. Lists primary hostnames only, not aliases.
-    pub names: BTreeSet<Arc<str>>,
+    pub hostnames: BTreeSet<Arc<str>>,
 }
 
 // The views are destructured exhaustively, so that a new field does not compile until it is
@@ -33,17 +33,17 @@ impl SidecarView {
             proxy,
             mesh,
             ca,
-            missing_secrets: absent,
-            vip_cidrs: ranges,
-            outbound: client,
+            missing_secrets,
+            vip_cidrs,
+            outbound,
             policies,
         } = self;
         let rest_unchanged = is_same(proxy, &before.proxy)
             && is_same(mesh, &before.mesh)
-            && is_same(ranges, &before.vip_cidrs)
-            && (ca, absent) == (&before.ca, &before.missing_secrets)
+            && is_same(vip_cidrs, &before.vip_cidrs)
+            && (ca, missing_secrets) == (&before.ca, &before.missing_secrets)
             && policies.ptr_eq(&before.policies);
-        match (client, &before.outbound) {
+        match (outbound, &before.outbound) {
             (Some(now), Some(before)) if rest_unchanged => now.changes_since(before),
             (None, None) if rest_unchanged => Some(ViewChanges::default()),
             _ => None,
@@ -54,24 +54,21 @@ impl SidecarView {
 impl OutboundView {
     fn changes_since(&self, before: &Self) -> Option<ViewChanges> {
         let Self {
-            upstreams: reach,
-            hostnames: names,
-            cross_mesh: across,
+            upstreams,
+            hostnames,
+            cross_mesh,
             policies,
         } = self;
-        if !policies.ptr_eq(&before.policies) || !across.keys().eq(before.cross_mesh.keys()) {
+        if !policies.ptr_eq(&before.policies) || !cross_mesh.keys().eq(before.cross_mesh.keys()) {
             return None;
         }
         let mut changes = ViewChanges::default();
-        diff_keys(names, &before.hostnames, &mut changes.names);
-        reach.changes_since(&before.upstreams, &mut changes.services)?;
-        for (now, before) in across.values().zip(before.cross_mesh.values()) {
-            let CrossMeshGateways {
-                upstreams: reach,
-                ca,
-            } = now;
+        diff_keys(hostnames, &before.hostnames, &mut changes.hostnames);
+        upstreams.changes_since(&before.upstreams, &mut changes.services)?;
+        for (now, before) in cross_mesh.values().zip(before.cross_mesh.values()) {
+            let CrossMeshGateways { upstreams, ca } = now;
             (*ca == before.ca).then_some(())?;
-            reach.changes_since(&before.upstreams, &mut changes.services)?;
+            upstreams.changes_since(&before.upstreams, &mut changes.services)?;
         }
         Some(changes)
     }
@@ -86,35 +83,40 @@ impl UpstreamView {
             mesh,
             own_mesh,
             ipv6,
-            local_addresses: home,
-            services: local,
-            last_protocols: departed,
+            local_addresses,
+            services: local_services,
+            last_protocols,
             externals,
-            remote_services: elsewhere,
-            remote_ingress_count: ways,
+            remote_services,
+            remote_ingress_count,
             egresses,
             hosts,
             secrets,
-            missing_secrets: absent,
+            missing_secrets,
         } = self;
-        let rest_unchanged = (zone, own_mesh, ipv6, home, ways, absent)
-            == (
-                &before.zone,
-                &before.own_mesh,
-                &before.ipv6,
-                &before.local_addresses,
-                &before.remote_ingress_count,
-                &before.missing_secrets,
-            )
-            && is_same(mesh, &before.mesh)
+        let rest_unchanged = (
+            zone,
+            own_mesh,
+            ipv6,
+            local_addresses,
+            remote_ingress_count,
+            missing_secrets,
+        ) == (
+            &before.zone,
+            &before.own_mesh,
+            &before.ipv6,
+            &before.local_addresses,
+            &before.remote_ingress_count,
+            &before.missing_secrets,
+        ) && is_same(mesh, &before.mesh)
             && is_same(hosts, &before.hosts)
             && (egresses, secrets) == (&before.egresses, &before.secrets);
         if !rest_unchanged {
             return None;
         }
-        diff_keys(local, &before.services, services);
-        diff_keys(departed, &before.last_protocols, services);
-        diff_keys(elsewhere, &before.remote_services, services);
+        diff_keys(local_services, &before.services, services);
+        diff_keys(last_protocols, &before.last_protocols, services);
+        diff_keys(remote_services, &before.remote_services, services);
         diff_external_keys(externals, &before.externals, services);
         Some(())
     }

@@ -41,9 +41,9 @@ use crate::view::{
     EgressView, GatewayView, HostAddresses, IngressView, MissingSecretPolicy, SidecarView,
 };
 
-use apply::split;
+use apply::split_result;
 use available_services::AvailableServices;
-use contents::Contents;
+use contents::ResourceSet;
 use hostnames::MeshHostnames;
 pub use hostnames::UnresolvedReason;
 use ingress::{IngressRoutes, Ingresses};
@@ -65,7 +65,7 @@ pub struct AffectedProxies {
     /// Other proxies whose view may have changed, including zone ingresses and egresses.
     pub sidecars: BTreeSet<ProxyId>,
     /// Whether the result of [`Index::problems`] changed.
-    pub problems: bool,
+    pub problems_changed: bool,
 }
 
 impl AffectedProxies {
@@ -93,7 +93,7 @@ pub struct UnusedResource {
     /// The cause and how to fix it.
     pub reason: String,
     /// True if the resource is valid but its kind is not implemented.
-    pub readable: bool,
+    pub is_decoded: bool,
 }
 
 /// A MeshGateway that selects a proxy but loses to another MeshGateway.
@@ -102,7 +102,7 @@ pub struct ShadowedGateway {
     /// The MeshGateway that is not served.
     pub gateway: ResourceKey,
     /// The MeshGateway that is served instead.
-    pub by: ResourceKey,
+    pub shadowed_by: ResourceKey,
     /// A proxy that both select.
     pub proxy: ProxyId,
     /// True if both selectors are equally specific, so that creation time or name broke the tie.
@@ -117,12 +117,12 @@ pub struct Index {
     available_services: AvailableServices,
     context: CrossMeshContext,
     hostnames: MeshHostnames,
-    problems: BTreeMap<ResourceKey, String>,
+    decode_errors: BTreeMap<ResourceKey, String>,
     opaque_policies: OpaquePolicies,
     gateway_addresses: GatewaysByAddress,
     /// Resources that zone egresses may depend on, which is almost all of them.
-    egress_inputs: Contents,
-    /// Last known good specs.
+    egress_inputs: ResourceSet,
+    /// Last known good specs, which are served while the current version of a resource is invalid.
     last_known_good: BTreeMap<ResourceKey, Bytes>,
 }
 
@@ -131,7 +131,7 @@ impl fmt::Debug for Index {
         f.debug_struct("Index")
             .field("zone", &self.context.zone)
             .field("meshes", &self.meshes.keys())
-            .field("problems", &self.problems)
+            .field("problems", &self.decode_errors)
             .finish_non_exhaustive()
     }
 }
@@ -155,10 +155,10 @@ impl Index {
                 vip_cidrs: Arc::default(),
             },
             hostnames: MeshHostnames::default(),
-            problems: BTreeMap::new(),
+            decode_errors: BTreeMap::new(),
             opaque_policies: OpaquePolicies::default(),
             gateway_addresses: GatewaysByAddress::default(),
-            egress_inputs: Contents::default(),
+            egress_inputs: ResourceSet::default(),
             last_known_good: BTreeMap::new(),
         }
     }
@@ -208,7 +208,7 @@ impl Index {
             ];
             egress_inputs_changed |= !handled_separately.contains(&key.kind.as_str())
                 && self.egress_inputs.put(&key, resource.as_ref());
-            self.apply_one(&key, resource.as_deref(), &mut affected);
+            self.apply_change(&key, resource.as_deref(), &mut affected);
         }
         for mesh in self.meshes.values_mut() {
             mesh.finish_batch();
@@ -239,23 +239,23 @@ impl Index {
         let last_known_good = last_known_good
             .into_iter()
             .map(|(key, spec)| (key, Some(spec)));
-        let mut versions: BTreeMap<ResourceKey, Option<Bytes>> = self
+        let mut specs: BTreeMap<ResourceKey, Option<Bytes>> = self
             .last_known_good
             .keys()
             .map(|key| (key.clone(), None))
             .collect();
-        versions.extend(last_known_good);
+        specs.extend(last_known_good);
         let resources: BTreeMap<ResourceKey, Arc<Resource>> = resources
             .into_iter()
             .map(|resource| (resource.key.clone(), resource))
             .collect();
-        let mut stale: BTreeSet<ResourceKey> = self.problems.keys().cloned().collect();
-        self.opaque_policies.keys(&mut stale);
+        let mut stale: BTreeSet<ResourceKey> = self.decode_errors.keys().cloned().collect();
+        self.opaque_policies.collect_keys(&mut stale);
         stale.extend(self.hostnames.keys());
         // Include kinds that no table reads. Otherwise a deleted secret would stay in memory.
         stale.extend(self.egress_inputs.keys().cloned());
         for (mesh, index) in &self.meshes {
-            index.keys(mesh, &mut stale);
+            index.collect_keys(mesh, &mut stale);
         }
         let egresses = self.egresses.keys();
         stale.extend(egresses.map(|name| ResourceKey::of::<kinds::ZoneEgress>("", name)));
@@ -264,7 +264,7 @@ impl Index {
         stale.retain(|key| !resources.contains_key(key));
         let removals = stale.into_iter().map(|key| (key, None));
         self.apply_with(
-            versions,
+            specs,
             removals.chain(
                 resources
                     .into_iter()
@@ -305,7 +305,7 @@ impl Index {
             |mesh: &str, service: &str| Some(self.meshes.get(mesh)?.cross_mesh_gateways(service));
         let hostnames = self.hostnames.for_mesh(&id.mesh);
         let mesh = self.meshes.get(&id.mesh)?;
-        mesh.sidecar(&id.name, &self.context, &cross_mesh_gateways, hostnames)
+        mesh.sidecar_view(&id.name, &self.context, &cross_mesh_gateways, hostnames)
     }
 
     /// Explains why the lowercase hostname `name` is missing from a proxy's view. Returns `None` if
@@ -334,7 +334,7 @@ impl Index {
     pub fn egress(&self, id: &ProxyId) -> Option<EgressView> {
         let proxy = self.local_egress(id)?.clone();
         let meshes = self.meshes.values();
-        let meshes = meshes.filter_map(|mesh| mesh.egress(&proxy, &self.context));
+        let meshes = meshes.filter_map(|mesh| mesh.egress_view(&proxy, &self.context));
         Some(EgressView {
             meshes: meshes.collect(),
             proxy,
@@ -348,8 +348,8 @@ impl Index {
 
     /// Returns the services that this zone advertises to other zones. Empty while the zone has no
     /// ingress.
-    pub fn available(&self) -> Vec<AvailableService> {
-        self.available_services.available()
+    pub fn available_services(&self) -> Vec<AvailableService> {
+        self.available_services.to_advertised()
     }
 
     /// Returns whether `id` is a proxy in this zone other than a builtin gateway.
@@ -395,11 +395,14 @@ impl Index {
     /// Returns the resources that failed to decode, sorted by key, followed by the policies whose
     /// kinds are not implemented.
     pub fn problems(&self) -> impl Iterator<Item = UnusedResource> {
-        let unreadable = self.problems.iter().map(|(key, reason)| UnusedResource {
-            key: key.clone(),
-            reason: reason.clone(),
-            readable: false,
-        });
+        let unreadable = self
+            .decode_errors
+            .iter()
+            .map(|(key, reason)| UnusedResource {
+                key: key.clone(),
+                reason: reason.clone(),
+                is_decoded: false,
+            });
         unreadable.chain(self.opaque_policies.problems())
     }
 
@@ -413,15 +416,15 @@ impl Index {
     /// Updates the last known good specs and returns the resources whose spec changed.
     fn put_last_known_good(
         &mut self,
-        versions: impl IntoIterator<Item = (ResourceKey, Option<Bytes>)>,
+        specs: impl IntoIterator<Item = (ResourceKey, Option<Bytes>)>,
     ) -> Vec<Arc<Resource>> {
         let mut reapply = Vec::new();
-        for (key, version) in versions {
-            let previous = match version.clone() {
-                Some(version) => self.last_known_good.insert(key.clone(), version),
+        for (key, spec) in specs {
+            let previous = match spec.clone() {
+                Some(spec) => self.last_known_good.insert(key.clone(), spec),
                 None => self.last_known_good.remove(&key),
             };
-            if previous != version {
+            if previous != spec {
                 reapply.extend(self.egress_inputs.get(&key).cloned());
             }
         }

@@ -41,7 +41,7 @@ impl Protocol {
     }
 
     /// Returns the protocols that this one can be treated as, most specific first.
-    const fn stack(self) -> &'static [Self] {
+    const fn compatible_protocols(self) -> &'static [Self] {
         match self {
             Self::Grpc => &[Self::Grpc, Self::Http2, Self::Tcp],
             Self::Http2 => &[Self::Http2, Self::Tcp],
@@ -59,9 +59,9 @@ impl Protocol {
         for other in all {
             let other = other?;
             common = *common
-                .stack()
+                .compatible_protocols()
                 .iter()
-                .find(|protocol| other.stack().contains(protocol))?;
+                .find(|protocol| other.compatible_protocols().contains(protocol))?;
         }
         Some(common)
     }

@@ -105,20 +105,20 @@ fn bench_gateways() {
     };
     for services in [1, 500] {
         let all = gateway_resources(1000, services);
-        let scratch = median(|_| {
+        let full_render_ms = median(|_| {
             let mut index = Index::new("");
             index.apply(changes(&all));
             assert!(render_gateway(&index.view(&id).unwrap()).errors.is_empty());
         });
         println!(
-            "{scratch:8.3} ms  1,000 routes to {services} services from scratch: index, view, render"
+            "{full_render_ms:8.3} ms  1,000 routes to {services} services from scratch: index, view, render"
         );
 
         let mut index = Index::new("");
         index.apply(changes(&gateway_resources(500, services)));
         let mut before = render_gateway(&index.view(&id).unwrap()).resources;
         let variants = [route(250, services, "new"), route(250, services, "old")];
-        let changed = median(|i| {
+        let change_ms = median(|i| {
             let affected = index.apply(changes(&variants[i % 2..=i % 2]));
             assert_eq!(affected.proxies.len(), 1);
             let after = render_gateway(&index.view(&id).unwrap()).resources;
@@ -129,12 +129,12 @@ fn bench_gateways() {
             before = after;
         });
         println!(
-            "{changed:8.3} ms  1 of 500 routes to {services} services changed: index, view, uncached render"
+            "{change_ms:8.3} ms  1 of 500 routes to {services} services changed: index, view, uncached render"
         );
 
         let mut renderer = Renderer::default();
         let mut before = renderer.render(&index.view(&id).unwrap()).resources;
-        let cached = median(|i| {
+        let cached_ms = median(|i| {
             let affected = index.apply(changes(std::slice::from_ref(&variants[(i + 1) % 2])));
             assert_eq!(affected.proxies.len(), 1);
             let after = renderer.render(&index.view(&id).unwrap()).resources;
@@ -144,7 +144,7 @@ fn bench_gateways() {
             );
             before = after;
         });
-        println!("{cached:8.3} ms  same change with a cached render");
+        println!("{cached_ms:8.3} ms  same change with a cached render");
         let view = median(|_| drop(index.view(&id).unwrap()));
         println!("{view:8.3} ms  view only");
     }
@@ -202,22 +202,22 @@ fn bench_sidecar(services: usize, by_name: bool) {
     let start = Instant::now();
     let view = index.sidecar(&id).unwrap();
     let mut last = renderer.render(view, None, features.clone()).resources;
-    let scratch = start.elapsed().as_secs_f64() * 1000.0;
-    let how = if by_name { "names" } else { "ports" };
+    let full_render_ms = start.elapsed().as_secs_f64() * 1000.0;
+    let mode = if by_name { "names" } else { "ports" };
     println!(
-        "{scratch:8.3} ms  sidecar with {services} services by {how} from scratch: view, render"
+        "{full_render_ms:8.3} ms  sidecar with {services} services by {mode} from scratch: view, render"
     );
     let mut change = |label: &str, change: &dyn Fn(usize) -> Vec<Arc<Resource>>| {
         // Parse the documents outside the measurement.
         let all: Vec<_> = (0..ROUNDS).map(change).collect();
         let before = last.clone();
-        let changed = median(|i| {
+        let change_ms = median(|i| {
             index.apply(changes(&all[i]));
             let view = index.sidecar(&id).unwrap();
             last = renderer.render(view, None, features.clone()).resources;
         });
         assert!(last != before);
-        println!("{changed:8.3} ms  {label}: index, view, render");
+        println!("{change_ms:8.3} ms  {label}: index, view, render");
     };
     change("1 service changed", &|i| {
         vec![instance(services / 2, 81 + i)]

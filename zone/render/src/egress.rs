@@ -39,7 +39,8 @@ pub(crate) fn build_egress_route(
     (server_name, cluster): (&str, &str),
     report: &mut RenderDiagnostics,
 ) -> Option<EgressRoute> {
-    let matched = ServiceInfo::lookup(&client.upstreams, destination).matched(destination);
+    let matched =
+        ServiceInfo::lookup(&client.upstreams, destination).matching_externals(destination);
     let tags = &Tags::from(&matched.first()?.tags);
     let protocol = backend::external_protocol(&matched).unwrap_or(Protocol::Tcp);
     let service = destination.get(SERVICE)?;

@@ -64,8 +64,8 @@ pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
         ..Explanation::default()
     };
     let model = Model::new(view);
-    explanation.outcome = outcome(&model, request, &mut explanation);
-    explanation.notes.extend(model.errors());
+    explanation.outcome = evaluate_request(&model, request, &mut explanation);
+    explanation.notes.extend(model.into_errors());
     explanation.notes.extend(proxy_template_note(view));
     explanation
 }
@@ -85,13 +85,13 @@ fn proxy_template_note(view: &GatewayView) -> Option<String> {
 }
 
 /// Runs the matching steps in order until one determines the outcome.
-fn outcome(
+fn evaluate_request(
     model: &Model<'_>,
     request: &GatewayRequest,
     explanation: &mut Explanation,
 ) -> RequestOutcome {
     let listeners = model.listeners();
-    let Selected { step, found } = select::listener(request, &listeners);
+    let Selected { step, value: found } = select::listener(request, &listeners);
     explanation.listener = step;
     let Some(listener) = found else {
         return select::no_listener(request, &explanation.listener);
@@ -99,7 +99,7 @@ fn outcome(
     if let Some(closed) = select::tls_mismatch(request, listener) {
         return closed;
     }
-    let Selected { step, found } = select::chain(request, &listener.chains);
+    let Selected { step, value: found } = select::chain(request, &listener.chains);
     explanation.filter_chain = step;
     let Some(chain) = found else {
         return RequestOutcome::Closed {
@@ -108,14 +108,14 @@ fn outcome(
     };
     let hosts = match &chain.destination {
         ChainDestination::Hosts(hosts) => hosts,
-        ChainDestination::Clusters(clusters) => return action::connected(model, clusters),
+        ChainDestination::Clusters(clusters) => return action::tcp_outcome(model, clusters),
     };
     let mut headers = match normalize::normalize_request(request) {
         Ok(headers) => headers,
         Err(reply) => return RequestOutcome::Answered(reply),
     };
     explanation.request.path.clone_from(&headers.path);
-    let Selected { step, found } = select::host(&headers.authority, hosts);
+    let Selected { step, value: found } = select::host(&headers.authority, hosts);
     explanation.virtual_host = step;
     let Some(host) = found else {
         return RequestOutcome::Answered(LocalReply::by_envoy(
@@ -130,7 +130,7 @@ fn outcome(
     let host_headers = Model::host_headers(listener, host);
     let entries = model.entries(chain, host);
     if entries.is_empty() {
-        return RequestOutcome::Answered(action::no_routes(&host_headers, &headers));
+        return RequestOutcome::Answered(action::no_routes_reply(&host_headers, &headers));
     }
     explanation
         .notes
@@ -154,7 +154,7 @@ fn outcome(
 /// Returns a note for each shadowed match of a virtual host, because the user may have expected it
 /// to apply.
 fn shadowed_match_notes(hostname: &str, entries: &[RouteEntry<'_>]) -> Vec<String> {
-    let keys: Vec<SortKey> = entries.iter().map(precedence::key).collect();
+    let keys: Vec<SortKey> = entries.iter().map(precedence::sort_key).collect();
     let keys: Vec<&SortKey> = keys.iter().collect();
     let found = shadowed::find(hostname, &keys, |index| Some(entries[index].criteria));
     let matches = found.into_iter();

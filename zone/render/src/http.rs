@@ -45,8 +45,8 @@ pub(crate) fn address_as_host(address: &str) -> String {
 pub(crate) fn upstream_options(idle: Option<Duration>) -> HttpProtocolOptions {
     HttpProtocolOptions {
         idle_timeout: idle,
-        max_headers_count: wire::number(MAX_HEADER_COUNT),
-        max_response_headers_kb: wire::number(MAX_HEADERS_KIB),
+        max_headers_count: wire::uint32(MAX_HEADER_COUNT),
+        max_response_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         ..HttpProtocolOptions::default()
     }
 }

@@ -42,22 +42,22 @@ pub struct ConfigDocument {
 }
 
 impl ConfigDocument {
-    /// Converts a snapshot to JSON. `keys` controls whether private keys are masked.
+    /// Converts a snapshot to JSON. `redaction` controls whether private keys are masked.
     ///
     /// # Errors
     /// Returns an error if a resource contains a message type that this build has no descriptor
     /// for.
     pub fn from_snapshot(
         snapshot: &XdsSnapshot,
-        keys: RedactionMode,
+        redaction: RedactionMode,
     ) -> Result<Self, DescriptorError> {
         let mut document = Self::default();
         for (type_url, resource) in snapshot.iter() {
             let mut json = descriptor::to_json(type_url.as_str(), &resource.body)?;
-            if keys == RedactionMode::Masked {
+            if redaction == RedactionMode::Masked {
                 redact::mask_envoy_message(type_url.as_str(), &mut json);
             }
-            write_whole_numbers(&mut json);
+            normalize_whole_numbers(&mut json);
             document
                 .of_type_mut(type_url)
                 .insert(resource.name.clone(), json);
@@ -84,7 +84,7 @@ impl ConfigDocument {
     clippy::cast_possible_truncation,
     reason = "the value is a whole number within the range of i64"
 )]
-fn write_whole_numbers(json: &mut Value) {
+fn normalize_whole_numbers(json: &mut Value) {
     /// 2^53, up to which an `f64` represents every integer exactly.
     const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
@@ -97,8 +97,8 @@ fn write_whole_numbers(json: &mut Value) {
                 *json = Value::from(value as i64);
             }
         }
-        Value::Object(fields) => fields.values_mut().for_each(write_whole_numbers),
-        Value::Array(items) => items.iter_mut().for_each(write_whole_numbers),
+        Value::Object(fields) => fields.values_mut().for_each(normalize_whole_numbers),
+        Value::Array(items) => items.iter_mut().for_each(normalize_whole_numbers),
         _ => {}
     }
 }
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn whole_numbers_have_no_fraction() {
         let mut json = json!({"limit": 10_000.0, "list": [0.5, -3.0, 7], "much": 1e300});
-        write_whole_numbers(&mut json);
+        normalize_whole_numbers(&mut json);
         let text = json.to_string();
         assert_eq!(text, r#"{"limit":10000,"list":[0.5,-3,7],"much":1e+300}"#);
     }

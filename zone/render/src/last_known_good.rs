@@ -25,15 +25,21 @@ use crate::upstream::cluster;
 /// invalid. For Secrets, see [`SecretUse`].
 pub fn is_needed(previous: &Resource, current: &Resource) -> bool {
     match current.key.kind.as_str() {
-        kind if kind == kinds::MeshGatewayRoute::DESCRIPTOR.name => keeps_route(previous, current),
-        kind if kind == kinds::MeshGateway::DESCRIPTOR.name => keeps_certificate(previous, current),
-        kind if kind == kinds::ExternalService::DESCRIPTOR.name => keeps_tls(previous, current),
+        kind if kind == kinds::MeshGatewayRoute::DESCRIPTOR.name => {
+            needs_previous_route(previous, current)
+        }
+        kind if kind == kinds::MeshGateway::DESCRIPTOR.name => {
+            needs_previous_certificate(previous, current)
+        }
+        kind if kind == kinds::ExternalService::DESCRIPTOR.name => {
+            needs_previous_tls(previous, current)
+        }
         _ => false,
     }
 }
 
 /// Returns whether an invalid route falls back to its previous version as a whole.
-fn keeps_route(previous: &Resource, current: &Resource) -> bool {
+fn needs_previous_route(previous: &Resource, current: &Resource) -> bool {
     let Ok(current) = IndexedRoute::decode(current) else {
         return false;
     };
@@ -52,14 +58,14 @@ fn keeps_route(previous: &Resource, current: &Resource) -> bool {
 
 /// Returns whether an inline listener certificate is invalid and the previous one at the same
 /// position was valid.
-fn keeps_certificate(previous: &Resource, current: &Resource) -> bool {
+fn needs_previous_certificate(previous: &Resource, current: &Resource) -> bool {
     let certificates = |gateway: &Resource| {
         let gateway = gateway.decode::<kinds::MeshGateway>().unwrap_or_default();
         let listeners = gateway.conf.unwrap_or_default().listeners;
         let positions = listeners.into_iter().flat_map(|listener| {
             let sources = certificate::sources(&listener).iter().enumerate();
             let sources = sources.filter_map(|(n, source)| {
-                let is_valid_cert = ServerCertificate::parse(inline(source)?).is_ok();
+                let is_valid_cert = ServerCertificate::parse(inline_data(source)?).is_ok();
                 Some(((listener.port, listener.hostname.clone(), n), is_valid_cert))
             });
             sources.collect::<Vec<_>>()
@@ -79,7 +85,7 @@ fn keeps_certificate(previous: &Resource, current: &Resource) -> bool {
 
 /// Returns whether an ExternalService's inline TLS settings are invalid and the previous ones were
 /// valid.
-fn keeps_tls(previous: &Resource, current: &Resource) -> bool {
+fn needs_previous_tls(previous: &Resource, current: &Resource) -> bool {
     let tls_state = |resource| {
         let service = IndexedExternalService::decode(resource).ok()?;
         let tls = service
@@ -129,7 +135,11 @@ impl SecretUse {
             Purpose::Listener(name) | Purpose::Ca(name) => vec![name],
             Purpose::External(_, tls) => {
                 let sources = [&tls.ca_cert, &tls.client_cert, &tls.client_key];
-                sources.into_iter().flatten().filter_map(secret).collect()
+                sources
+                    .into_iter()
+                    .flatten()
+                    .filter_map(secret_name)
+                    .collect()
             }
         }
     }
@@ -157,7 +167,7 @@ fn listener_purposes(resource: &Resource) -> Vec<Purpose> {
     let gateway = resource.decode::<kinds::MeshGateway>().unwrap_or_default();
     let listeners = gateway.conf.unwrap_or_default().listeners;
     let sources = listeners.iter().flat_map(certificate::sources);
-    let names = sources.filter_map(secret);
+    let names = sources.filter_map(secret_name);
     names
         .map(|name| Purpose::Listener(name.to_owned()))
         .collect()
@@ -180,7 +190,7 @@ fn ca_purpose(resource: &Resource) -> Option<Purpose> {
     }
 }
 
-fn inline(source: &DataSource) -> Option<&[u8]> {
+fn inline_data(source: &DataSource) -> Option<&[u8]> {
     match &source.r#type {
         Some(Type::Inline(bytes)) => Some(bytes),
         Some(Type::InlineString(text)) => Some(text.as_bytes()),
@@ -188,7 +198,7 @@ fn inline(source: &DataSource) -> Option<&[u8]> {
     }
 }
 
-fn secret(source: &DataSource) -> Option<&str> {
+fn secret_name(source: &DataSource) -> Option<&str> {
     match &source.r#type {
         Some(Type::Secret(name)) => Some(name),
         _ => None,

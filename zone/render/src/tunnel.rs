@@ -52,14 +52,11 @@ pub(crate) fn add(
 ) {
     let Some(identity) = identity else { return };
     match tunnels {
-        IngressTunnels::Acceptor {
-            port,
-            initiators: hidden,
-        } => {
-            if hidden.is_empty() {
+        IngressTunnels::Acceptor { port, initiators } => {
+            if initiators.is_empty() {
                 return;
             }
-            acceptor::add(proxy, *port, hidden, snapshot);
+            acceptor::add(proxy, *port, initiators, snapshot);
         }
         IngressTunnels::Initiator {
             acceptor: Some(peer),
@@ -68,7 +65,7 @@ pub(crate) fn add(
         } => initiator::add(id, peer, internal_listener, snapshot),
         IngressTunnels::Initiator {
             acceptor: None,
-            target_zone: through,
+            target_zone,
             ..
         } => {
             let location = DiagnosticLocation {
@@ -76,7 +73,7 @@ pub(crate) fn add(
                 resource: &proxy.id.key(),
             };
             let reason = format!(
-                "this ingress is unreachable because no ingress in zone '{through}' accepts tunnels: set the label torii.io/tunnel-port and an advertisedAddress on an ingress there"
+                "this ingress is unreachable because no ingress in zone '{target_zone}' accepts tunnels: set the label torii.io/tunnel-port and an advertisedAddress on an ingress there"
             );
             report.outage(location, "labels[\"torii.io/tunnel-target-zone\"]", reason);
             return;
@@ -87,11 +84,11 @@ pub(crate) fn add(
 }
 
 /// Returns the HTTP/2 options of both tunnel ends.
-fn http2() -> Http2ProtocolOptions {
+fn http2_options() -> Http2ProtocolOptions {
     Http2ProtocolOptions {
-        max_concurrent_streams: wire::number(MAX_CONCURRENT_STREAMS),
-        initial_stream_window_size: wire::number(STREAM_WINDOW),
-        initial_connection_window_size: wire::number(TUNNEL_WINDOW),
+        max_concurrent_streams: wire::uint32(MAX_CONCURRENT_STREAMS),
+        initial_stream_window_size: wire::uint32(STREAM_WINDOW),
+        initial_connection_window_size: wire::uint32(TUNNEL_WINDOW),
         allow_connect: true,
         connection_keepalive: Some(KeepaliveSettings {
             interval: wire::millis(PING_INTERVAL_MILLIS),
@@ -116,7 +113,7 @@ fn base_cluster(name: &str) -> Cluster {
     let mut cluster = Cluster {
         name: name.to_owned(),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
-        per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         ..Cluster::default()
     };
     circuit_breaker::apply(&[], &mut cluster);

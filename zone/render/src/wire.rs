@@ -43,11 +43,14 @@ pub(crate) fn encode_struct(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
         };
         (*key, value.encode_to_vec())
     });
-    map(1, values)
+    encode_map(1, values)
 }
 
 /// Encodes a `map<string, message>` as field `tag`. The caller must pass the entries in key order.
-pub(crate) fn map<'a>(tag: u32, entries: impl IntoIterator<Item = (&'a str, Vec<u8>)>) -> Vec<u8> {
+pub(crate) fn encode_map<'a>(
+    tag: u32,
+    entries: impl IntoIterator<Item = (&'a str, Vec<u8>)>,
+) -> Vec<u8> {
     let mut buffer = Vec::new();
     for (key, value) in entries {
         let mut entry = Vec::with_capacity(key.len() + value.len() + 8);
@@ -98,7 +101,7 @@ pub(crate) fn millis(millis: u32) -> Option<Duration> {
 }
 
 /// Wraps a value for an optional `UInt32Value` field.
-pub(crate) fn number(value: u32) -> Option<UInt32Value> {
+pub(crate) fn uint32(value: u32) -> Option<UInt32Value> {
     Some(UInt32Value { value })
 }
 
@@ -112,7 +115,7 @@ mod tests {
     use torii_proto::envoy::google::protobuf::Struct;
     use torii_proto::envoy::google::protobuf::value::Kind;
 
-    use super::{encode_struct, map, millis};
+    use super::{encode_map, encode_struct, millis};
 
     #[test]
     fn encoded_struct_round_trips() {
@@ -131,7 +134,7 @@ mod tests {
 
     #[test]
     fn encoded_map_round_trips() {
-        let bytes = map(1, [("x", Vec::new()), ("y", Vec::new())]);
+        let bytes = encode_map(1, [("x", Vec::new()), ("y", Vec::new())]);
         let decoded = Metadata::decode(&*bytes).unwrap();
         assert_eq!(decoded.filter_metadata.len(), 2);
     }

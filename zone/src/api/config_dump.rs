@@ -25,21 +25,23 @@ impl ProxyQueryHandler {
     ///
     /// # Errors
     /// Returns 404 if the proxy is not connected to this zone.
-    pub(crate) async fn config(
+    pub(crate) async fn config_response(
         &self,
         proxy: ProxyId,
         form: ConfigForm,
     ) -> Result<Response, Problem> {
-        let document = self.document(proxy).await?;
+        let document = self.build_document(proxy).await?;
         Ok(match form {
             ConfigForm::ByName => axum::Json(document).into_response(),
             ConfigForm::ByType => axum::Json(group_by_type(document)).into_response(),
-            ConfigForm::Dump => axum::Json(dump(document, false)).into_response(),
-            ConfigForm::DumpWithEndpoints => axum::Json(dump(document, true)).into_response(),
+            ConfigForm::Dump => axum::Json(to_config_dump(document, false)).into_response(),
+            ConfigForm::DumpWithEndpoints => {
+                axum::Json(to_config_dump(document, true)).into_response()
+            }
         })
     }
 
-    async fn document(&self, id: ProxyId) -> Result<ConfigDocument, Problem> {
+    async fn build_document(&self, id: ProxyId) -> Result<ConfigDocument, Problem> {
         let Some(desired) = self.snapshots.desired(&id) else {
             return Err(Problem::new(
                 StatusCode::NOT_FOUND,
@@ -80,7 +82,7 @@ fn group_by_type(document: ConfigDocument) -> Value {
 }
 
 /// Formats the dynamic resources like Envoy's `/config_dump`.
-fn dump(document: ConfigDocument, endpoints: bool) -> Value {
+fn to_config_dump(document: ConfigDocument, include_endpoints: bool) -> Value {
     let section = |dump: &str, list: &str, items: Vec<Value>| {
         let type_url = format!("type.googleapis.com/envoy.admin.v3.{dump}");
         json!({"@type": type_url, list: items})
@@ -118,7 +120,7 @@ fn dump(document: ConfigDocument, endpoints: bool) -> Value {
         "dynamic_active_clusters",
         clusters,
     )];
-    if endpoints {
+    if include_endpoints {
         let all = entries(
             TypeUrl::Endpoint,
             document.endpoints,
@@ -180,7 +182,7 @@ mod tests {
             extension_configs: named("x"),
             ..ConfigDocument::default()
         };
-        let without_endpoints = dump(document(), false);
+        let without_endpoints = to_config_dump(document(), false);
         let cluster = &without_endpoints["configs"][0]["dynamic_active_clusters"][0]["cluster"];
         let type_url = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
         assert_eq!(*cluster, json!({"@type": type_url, "name": "c"}));
@@ -191,7 +193,7 @@ mod tests {
         let scopes = &scopes["dynamic_scoped_route_configs"][0];
         assert_eq!(scopes["scoped_route_configs"][0]["name"], "h");
         assert_eq!(extensions["ecds_filters"][0]["ecds_filter"]["name"], "x");
-        let with_endpoints = dump(document(), true);
+        let with_endpoints = to_config_dump(document(), true);
         let endpoints = &with_endpoints["configs"][1]["dynamic_endpoint_configs"][0];
         assert_eq!(endpoints["endpoint_config"]["name"], "c");
     }

@@ -27,11 +27,8 @@ impl ProxyQueryHandler {
     /// # Errors
     /// Returns 404 if no gateway matches, and 400 if several match or the query is malformed.
     pub(crate) async fn explain(&self, query: &[u8]) -> Result<Response, Problem> {
-        let ExplainRequest {
-            selector: which,
-            request,
-        } = parse_query(query)?;
-        let view = self.engine.query(move |index| which.view(index)).await;
+        let ExplainRequest { selector, request } = parse_query(query)?;
+        let view = self.engine.query(move |index| selector.view(index)).await;
         let view = view.ok_or_else(|| Problem::internal(TITLE))?;
         let view = view.map_err(|error| match error {
             GatewaySelectorError::NotFound(_) => self.not_found(&error),

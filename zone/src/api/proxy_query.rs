@@ -38,7 +38,7 @@ impl ProxyQuerySource for ProxyQueryHandler {
                     mesh: target.mesh,
                     name: target.name,
                 };
-                self.config(proxy, form).await
+                self.config_response(proxy, form).await
             }
         }
     }

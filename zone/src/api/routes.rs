@@ -64,12 +64,12 @@ pub(crate) fn zone_routes() -> Routes {
         .route(
             "/torii/status",
             [(Method::GET, Action::ReadStatus)],
-            get(status),
+            get(get_status),
         )
         .route(
             "/torii/accept-global",
             [(Method::POST, Action::AcceptGlobal)],
-            post(accept),
+            post(post_accept_global),
         )
         .route(
             "/torii/standby",
@@ -86,7 +86,7 @@ pub(crate) fn zone_routes() -> Routes {
         .merge(inspect::routes())
 }
 
-async fn status(
+async fn get_status(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
@@ -95,7 +95,7 @@ async fn status(
     Ok(axum::Json(state.status(caller)).into_response())
 }
 
-async fn accept(
+async fn post_accept_global(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
@@ -195,7 +195,7 @@ impl ZoneRouteState {
     }
 
     /// Returns this zone's entry in the status response.
-    fn zone(&self) -> document::ReportedZone {
+    fn reported_zone(&self) -> document::ReportedZone {
         let engine = &self.queries.engine;
         let progress = engine.progress().borrow().clone();
         let proxies = self.inventory.since(0).reports;
@@ -240,7 +240,7 @@ impl ZoneRouteState {
     }
 
     fn status(&self, caller: Option<ExpiringCredential>) -> document::Status {
-        let zone = self.zone();
+        let zone = self.reported_zone();
         let credentials = self.expiring_credentials(caller, zone.token);
         let (expirations, mut problems) = expiry::report(&credentials, clock::now());
         problems.extend(
@@ -267,7 +267,7 @@ impl ZoneRouteState {
 
 impl InsightSnapshot for ZoneRouteState {
     fn zones(&self) -> Vec<document::ReportedZone> {
-        vec![self.zone()]
+        vec![self.reported_zone()]
     }
 }
 

@@ -31,7 +31,7 @@ struct Shared {
 
 impl AdvertisedServices {
     /// Replaces the advertised services.
-    pub(crate) fn put(&self, services: Vec<AvailableService>) {
+    pub(crate) fn set(&self, services: Vec<AvailableService>) {
         *self.lock() = Some(Arc::new(services));
         self.trigger_reconcile();
     }
@@ -62,7 +62,7 @@ impl AdvertisedServices {
 
 /// Returns the change that sets an ingress's services and tunnel settings, or `None` if it is up to
 /// date or cannot be decoded.
-pub(crate) fn advertise(
+pub(crate) fn advertisement_change(
     ingress: &Resource,
     services: &[AvailableService],
     tunnels: Option<&TunnelAdvertisement>,
@@ -112,7 +112,9 @@ pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
     submitted.unready_ports.is_empty().then(|| {
         submitted.unready_ports.push(port);
         Proposal {
-            changes: advertise(stored, &[], None).into_iter().collect(),
+            changes: advertisement_change(stored, &[], None)
+                .into_iter()
+                .collect(),
             metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
             by: id.key().to_string(),
         }

@@ -81,17 +81,15 @@ impl TunnelAdvertisement {
     ) -> Option<Self> {
         let advertised = match TunnelRole::from_labels(&ingress.labels)? {
             TunnelRole::Acceptor { .. } => None,
-            TunnelRole::Initiator {
-                target_zone: through,
-            } => {
+            TunnelRole::Initiator { target_zone } => {
                 let all = view.list(ZoneIngress::DESCRIPTOR.name);
                 // Include this zone's other ingresses, because each initiator needs its own port.
                 let others = all.filter(|peer| peer.key != ingress.key);
                 let others: Vec<_> = others
-                    .filter_map(|peer| TunnelPeer::read(peer, zone))
+                    .filter_map(|peer| TunnelPeer::from_ingress(peer, zone))
                     .collect();
-                let local = TunnelPeer::read(ingress, zone)?;
-                Some(choose_endpoint(&local, zone, &through, &others).unwrap_or_default())
+                let local = TunnelPeer::from_ingress(ingress, zone)?;
+                Some(choose_endpoint(&local, zone, &target_zone, &others).unwrap_or_default())
             }
         };
         Some(Self {
@@ -153,7 +151,7 @@ struct TunnelPeer {
 
 impl TunnelPeer {
     /// Decodes an ingress. `local_zone` is used if its spec names no zone.
-    fn read(ingress: &Resource, local_zone: &str) -> Option<Self> {
+    fn from_ingress(ingress: &Resource, local_zone: &str) -> Option<Self> {
         let spec: IngressSpec = ingress.decode::<ZoneIngress>().ok()?;
         let networking = spec.networking.unwrap_or_default();
         let has_key = ingress.label(label::TUNNEL_KEY).is_some();
@@ -173,8 +171,7 @@ impl TunnelPeer {
     }
 }
 
-/// Chooses the acceptor address and port for an initiator in `zone` that tunnels to the zone
-/// `through`.
+/// Chooses the acceptor address and port for an initiator in `zone` that tunnels to `target_zone`.
 ///
 /// A valid current choice is kept, because every change drops connections. There is no central
 /// allocator. If two initiators choose the same port, the first by zone and name keeps it and the
@@ -182,10 +179,10 @@ impl TunnelPeer {
 fn choose_endpoint(
     local: &TunnelPeer,
     zone: &str,
-    through: &str,
+    target_zone: &str,
     others: &[TunnelPeer],
 ) -> Option<(String, u32)> {
-    let acceptors = others.iter().filter(|peer| peer.zone == through);
+    let acceptors = others.iter().filter(|peer| peer.zone == target_zone);
     let acceptors = acceptors.filter_map(|peer| Some((peer, peer.tunnel_port?)));
     let mut acceptors: Vec<_> = acceptors
         .filter(|(peer, _)| !peer.address.is_empty())
@@ -201,7 +198,7 @@ fn choose_endpoint(
     let same_host = others
         .iter()
         .filter(|peer| peer.address == acceptor.address);
-    let taken: BTreeSet<u32> = same_host.clone().map(|peer| peer.port).collect();
+    let used_ports: BTreeSet<u32> = same_host.clone().map(|peer| peer.port).collect();
     let has_priority = |peer: &TunnelPeer| (&*peer.zone, &*peer.name) < (zone, &*local.name);
     let mut ports = initiator_ports(*port);
     let keep_current = local.address == acceptor.address
@@ -212,7 +209,7 @@ fn choose_endpoint(
     let chosen = if keep_current {
         Some(local.port)
     } else {
-        ports.find(|port| !taken.contains(port))
+        ports.find(|port| !used_ports.contains(port))
     };
     Some((acceptor.address.clone(), chosen?))
 }
@@ -247,24 +244,27 @@ mod tests {
         let (new, acceptor) = (initiator("", "", 0), acceptor("in", "192.0.2.1"));
         let choose =
             |local: &TunnelPeer, others: &[TunnelPeer]| choose_endpoint(local, "b", "west", others);
-        let at = |port| Some(("192.0.2.1".to_owned(), port));
+        let endpoint_at = |port| Some(("192.0.2.1".to_owned(), port));
         assert_eq!(choose(&new, &[]), None);
         assert_eq!(choose(&new, &[initiator("west", "192.0.2.1", 443)]), None);
-        assert_eq!(choose(&new, std::slice::from_ref(&acceptor)), at(9001));
+        assert_eq!(
+            choose(&new, std::slice::from_ref(&acceptor)),
+            endpoint_at(9001)
+        );
         let first = initiator("a", "192.0.2.1", 9001);
         let others = [acceptor.clone(), first];
-        assert_eq!(choose(&new, &others), at(9002));
+        assert_eq!(choose(&new, &others), endpoint_at(9002));
         // Both chose the same port. The first by zone name keeps it.
         let chosen = initiator("", "192.0.2.1", 9001);
-        assert_eq!(choose(&chosen, &others), at(9002));
+        assert_eq!(choose(&chosen, &others), endpoint_at(9002));
         let others = [acceptor.clone(), initiator("c", "192.0.2.1", 9001)];
-        assert_eq!(choose(&chosen, &others), at(9001));
+        assert_eq!(choose(&chosen, &others), endpoint_at(9001));
         // The acceptor's port range has moved.
         let moved = TunnelPeer {
             tunnel_port: Some(7000),
             ..acceptor
         };
-        assert_eq!(choose(&chosen, &[moved]), at(7001));
+        assert_eq!(choose(&chosen, &[moved]), endpoint_at(7001));
     }
 
     #[test]
@@ -310,7 +310,7 @@ mod tests {
             ports.push(
                 local
                     .each_ref()
-                    .map(|peer| TunnelPeer::read(peer, "east").unwrap().port),
+                    .map(|peer| TunnelPeer::from_ingress(peer, "east").unwrap().port),
             );
         }
         assert_eq!(ports, [[9001, 9001], [9001, 9002], [9001, 9002]]);

@@ -77,8 +77,8 @@ pub(crate) async fn apply(
     if let Some(reason) = find_conflict(cidrs, current, host, config.kubernetes, &view) {
         return Err(ZoneVipCidrError::Conflict { cidrs, reason });
     }
-    let were_used = restored || vip_changes::leases(&view).iter().next().is_some();
-    let next = active.switch_to(cidrs, were_used, now);
+    let vips_in_use = restored || vip_changes::leases(&view).iter().next().is_some();
+    let next = active.switch_to(cidrs, vips_in_use, now);
     let proposal = Proposal {
         changes: system_change::copy(next.to_resource(), stored)
             .into_iter()
@@ -159,14 +159,14 @@ fn find_overlap(
     ];
     let mut proxies = proxies.into_iter().flat_map(|kind| view.list(kind));
     proxies.find_map(|proxy| {
-        let mut addresses = addresses_of(proxy).into_iter();
+        let mut addresses = proxy_addresses(proxy).into_iter();
         let address = addresses.find(|address| network.contains(address))?;
         Some(format!("{} has the address {address}", proxy.key))
     })
 }
 
 /// Returns the IP addresses at which a proxy can be reached.
-fn addresses_of(proxy: &Resource) -> Vec<IpAddr> {
+fn proxy_addresses(proxy: &Resource) -> Vec<IpAddr> {
     let kind = proxy.key.kind.as_str();
     let candidates = if kind == Dataplane::DESCRIPTOR.name {
         let Spec { networking, .. } = proxy.decode::<Dataplane>().unwrap_or_default();

@@ -68,7 +68,7 @@ impl EngineHandle {
     }
 
     /// Reports the current addresses of hostnames.
-    pub(crate) fn resolved(&self, addresses: HostAddresses) {
+    pub(crate) fn set_host_addresses(&self, addresses: HostAddresses) {
         let _ = self.requests.send(EngineRequest::Resolved(addresses));
     }
 

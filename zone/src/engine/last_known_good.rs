@@ -51,13 +51,15 @@ pub(crate) fn parse_metadata_key(metadata_key: &str) -> Option<ResourceKey> {
 }
 
 /// Returns the specs of all last known good versions.
-pub(crate) fn all(view: &View) -> impl Iterator<Item = (ResourceKey, Bytes)> {
+pub(crate) fn all_versions(view: &View) -> impl Iterator<Item = (ResourceKey, Bytes)> {
     let entries = view.metadata_from(PREFIX);
     entries.map_while(|(name, spec)| Some((parse_metadata_key(name)?, spec.clone())))
 }
 
 /// Returns the last known good versions that a batch changes. `None` means that one was removed.
-pub(crate) fn changed(batch: &Batch) -> impl Iterator<Item = (ResourceKey, Option<Bytes>)> {
+pub(crate) fn changed_versions(
+    batch: &Batch,
+) -> impl Iterator<Item = (ResourceKey, Option<Bytes>)> {
     let entries = batch.metadata.iter();
     entries.filter_map(|(name, spec)| Some((parse_metadata_key(name)?, spec.clone())))
 }
@@ -66,7 +68,9 @@ pub(crate) fn changed(batch: &Batch) -> impl Iterator<Item = (ResourceKey, Optio
 pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChanges {
     let after = ProjectedState::new(
         view,
-        changes.iter().map(|change| (&change.key, spec(change))),
+        changes
+            .iter()
+            .map(|change| (&change.key, spec_after(change))),
     );
     let mut versions = BTreeMap::new();
     let mut meshes = BTreeSet::new();
@@ -79,25 +83,25 @@ pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChang
             meshes.insert(&key.mesh);
         } else if is_kind::<MeshGateway>(kind) || is_kind::<ExternalService>(kind) {
             meshes.insert(&key.mesh);
-            versions.insert(key.clone(), resource_version(view, change));
+            versions.insert(key.clone(), version_to_keep(view, change));
         } else if is_kind::<MeshGatewayRoute>(kind) {
-            versions.insert(key.clone(), resource_version(view, change));
+            versions.insert(key.clone(), version_to_keep(view, change));
         }
     }
     for mesh in meshes {
         versions.extend(secret_versions(view, &after, changes, mesh));
     }
     let mut budget = MAX_SAVED_BYTES;
-    let mut marks = MetadataChanges::new();
+    let mut updates = MetadataChanges::new();
     for (key, version) in versions {
         let name = metadata_key(&key);
         if view.metadata_value(&name) != version.as_ref() {
             let version = version.filter(|spec| spec.len() <= budget);
             budget -= version.as_ref().map_or(0, Bytes::len);
-            marks.insert(name, version);
+            updates.insert(name, version);
         }
     }
-    marks
+    updates
 }
 
 fn is_kind<K: Kind>(kind: &str) -> bool {
@@ -105,14 +109,15 @@ fn is_kind<K: Kind>(kind: &str) -> bool {
 }
 
 /// Returns the spec after a change, or `None` for a delete.
-fn spec(change: &Change) -> Option<&[u8]> {
+fn spec_after(change: &Change) -> Option<&[u8]> {
     match &change.op {
         Op::Put { spec, .. } => Some(spec),
         Op::Delete => None,
     }
 }
 
-fn resource_version(view: &View, change: &Change) -> Option<Bytes> {
+/// Returns the last known good spec to keep after a change, or `None` if none is needed.
+fn version_to_keep(view: &View, change: &Change) -> Option<Bytes> {
     let stored = view.get(&change.key)?;
     let Op::Put { spec, .. } = &change.op else {
         return None;
@@ -143,7 +148,7 @@ fn secret_versions(
         if is_kind::<Secret>(change.key.kind.as_str())
             && change.key.mesh == mesh
             && let Some(stored) = view.get(&change.key)
-            && spec(change) != Some(&*stored.spec)
+            && spec_after(change) != Some(&*stored.spec)
         {
             previous.entry(&change.key.name).or_insert(&stored.spec);
         }
@@ -152,10 +157,10 @@ fn secret_versions(
         return BTreeMap::new();
     }
     let key = |name: &str| ResourceKey::of::<Secret>(mesh, name);
-    let current = |name: &str| contents(after.get(&key(name))?);
+    let current = |name: &str| decode_secret_data(after.get(&key(name))?);
     let served = |name: &str| {
-        let now = after.get(&key(name))?;
-        contents(previous.get(name).map_or(now, |spec| &spec[..]))
+        let current_spec = after.get(&key(name))?;
+        decode_secret_data(previous.get(name).map_or(current_spec, |spec| &spec[..]))
     };
     let mut needed = BTreeSet::new();
     for secret_use in secret_uses(after, mesh) {
@@ -174,16 +179,16 @@ fn secret_versions(
     versions.collect()
 }
 
-fn contents(spec: &[u8]) -> Option<Bytes> {
+fn decode_secret_data(spec: &[u8]) -> Option<Bytes> {
     Some(SecretSpec::decode(spec).ok()?.data?.into())
 }
 
 /// Returns every use of a Secret in a mesh.
 fn secret_uses(after: &ProjectedState<'_>, mesh: &str) -> Vec<SecretUse> {
-    let settings = ResourceKey::of::<Mesh>("", mesh);
+    let mesh_key = ResourceKey::of::<Mesh>("", mesh);
     let mut consumers = after.list_in(MeshGateway::DESCRIPTOR.name, mesh);
     consumers.extend(after.list_in(ExternalService::DESCRIPTOR.name, mesh));
-    consumers.extend(after.get(&settings).map(|spec| (&settings, spec)));
+    consumers.extend(after.get(&mesh_key).map(|spec| (&mesh_key, spec)));
     let consumers = consumers.into_iter().map(|(key, spec)| Resource {
         key: key.clone(),
         labels: [].into(),

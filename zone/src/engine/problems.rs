@@ -44,7 +44,7 @@ pub(crate) struct ProblemSources {
     /// CA errors by mesh name.
     pub(crate) ca_errors: BTreeMap<String, String>,
     /// One proxy for each mesh that has proxies but no Mesh resource.
-    pub(crate) without_mesh: Vec<ProxyId>,
+    pub(crate) missing_meshes: Vec<ProxyId>,
     /// Services with unhealthy endpoints.
     pub(crate) degraded_services: Vec<DegradedService>,
 }
@@ -53,7 +53,7 @@ impl ProblemSources {
     /// Returns the problems of all sources, most severe first.
     pub(crate) fn list(&self, errors: &ConfigErrors) -> Vec<Problem> {
         let unused = self.unused.iter().map(|unused| {
-            let severity = if unused.readable {
+            let severity = if unused.is_decoded {
                 Severity::Notice
             } else {
                 Severity::Degraded
@@ -67,7 +67,7 @@ impl ProblemSources {
         let shadowed = self.shadowed.iter().map(shadowed_gateway);
         let mut all: Vec<Problem> = unused
             .chain(ca_errors)
-            .chain(self.without_mesh.iter().map(missing_mesh))
+            .chain(self.missing_meshes.iter().map(missing_mesh))
             .chain(shadowed)
             .chain(self.port_conflicts.iter().map(port_conflict))
             .chain(self.degraded_services.iter().map(DegradedService::problem))
@@ -88,7 +88,7 @@ fn missing_mesh(proxy: &ProxyId) -> Problem {
 }
 
 fn shadowed_gateway(shadowed: &ShadowedGateway) -> Problem {
-    let winner = &shadowed.by.name;
+    let winner = &shadowed.shadowed_by.name;
     let (severity, cause) = if shadowed.is_tie {
         let cause = "selects the same gateways and is newer. Use different selectors, or merge the listeners into one MeshGateway";
         (Severity::Outage, cause)
@@ -147,7 +147,7 @@ impl From<&XdsResourceError> for ErrorKey {
 
 impl ConfigErrors {
     /// Replaces a proxy's rendering errors. Returns whether they changed.
-    pub(crate) fn put(&mut self, id: &ProxyId, errors: Vec<XdsResourceError>) -> bool {
+    pub(crate) fn set(&mut self, id: &ProxyId, errors: Vec<XdsResourceError>) -> bool {
         let current = self.by_proxy.get(id).map_or(&[][..], Vec::as_slice);
         if current == errors {
             return false;

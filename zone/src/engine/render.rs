@@ -84,7 +84,7 @@ impl GroupRenderers {
     /// heartbeats and streams.
     pub(super) async fn render(&mut self, jobs: Vec<GatewayJob>) -> Vec<RenderedProxy> {
         let inline = jobs.len() <= MAX_INLINE_GATEWAYS;
-        let jobs = self.into_group_jobs(jobs);
+        let jobs = self.group_jobs(jobs);
         metrics::count_renders(jobs.len());
         let results = if inline {
             jobs.into_iter().map(GroupJob::run).collect()
@@ -104,7 +104,7 @@ impl GroupRenderers {
         self.groups.retain(|(mesh, name), _| live(mesh, name));
     }
 
-    fn into_group_jobs(&mut self, jobs: Vec<GatewayJob>) -> Vec<GroupJob> {
+    fn group_jobs(&mut self, jobs: Vec<GatewayJob>) -> Vec<GroupJob> {
         let mut by_group: BTreeMap<GroupKey, GroupJob> = BTreeMap::new();
         for job in jobs {
             let key = (
@@ -197,7 +197,9 @@ impl SidecarJob {
 }
 
 /// Converts an issued identity to the renderers' input type.
-pub(super) fn identity(issued: &crate::pki::certificates::IssuedIdentity) -> Arc<ProxyIdentity> {
+pub(super) fn to_proxy_identity(
+    issued: &crate::pki::certificates::IssuedIdentity,
+) -> Arc<ProxyIdentity> {
     Arc::new(ProxyIdentity {
         chain: issued.chain_pem.clone(),
         key: SecretString::new(issued.key_pem.as_str()),

@@ -60,7 +60,7 @@ struct LookupSet(BTreeMap<ResourceKey, BTreeSet<Lookup>>);
 
 impl LookupSet {
     /// Updates the hostnames of a resource. Returns whether it gained one.
-    fn put(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
+    fn update(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
         let names = resource.map(lookups_for).unwrap_or_default();
         let before = self.0.remove(key).unwrap_or_default();
         let new = !names.is_subset(&before);
@@ -131,7 +131,7 @@ pub(crate) async fn run(store: Store, engine: EngineHandle) {
     let mut watch = store.watch(view.revision());
     let mut names = LookupSet::default();
     for resource in view.iter() {
-        names.put(&resource.key, Some(resource));
+        names.update(&resource.key, Some(resource));
     }
     // The engine starts from the same stored addresses.
     let mut cached = stored_addresses(&view);
@@ -139,12 +139,12 @@ pub(crate) async fn run(store: Store, engine: EngineHandle) {
     let mut last_persist = Instant::now();
     loop {
         let resolved = resolve(names.all(), &cached, |partial| {
-            engine.resolved(partial.clone())
+            engine.set_host_addresses(partial.clone())
         })
         .await;
         if resolved != cached {
             cached = resolved;
-            engine.resolved(cached.clone());
+            engine.set_host_addresses(cached.clone());
         }
         let full = last_persist.elapsed() >= PERSIST_INTERVAL;
         if full {
@@ -171,14 +171,14 @@ async fn wait_for_work(watch: &mut Watch, names: &mut LookupSet) -> bool {
             Some(StoreEvent::Batch(batch)) => {
                 let new = batch.changes.iter().filter(|change| {
                     // Do not short-circuit: every change must be recorded.
-                    names.put(&change.key, change.after.as_deref())
+                    names.update(&change.key, change.after.as_deref())
                 });
                 new.count() > 0
             }
             Some(StoreEvent::Snapshot(view)) => {
                 *names = LookupSet::default();
                 let all = view.iter();
-                let new = all.filter(|resource| names.put(&resource.key, Some(resource)));
+                let new = all.filter(|resource| names.update(&resource.key, Some(resource)));
                 new.count() > 0
             }
         };
@@ -190,11 +190,11 @@ async fn wait_for_work(watch: &mut Watch, names: &mut LookupSet) -> bool {
 
 /// Returns the persisted addresses.
 pub(crate) fn stored_addresses(view: &View) -> HostAddresses {
-    let marks = view.metadata_from(PREFIX).map_while(|(name, address)| {
+    let entries = view.metadata_from(PREFIX).map_while(|(name, address)| {
         let address = std::str::from_utf8(address).unwrap_or_default();
         Some((name.strip_prefix(PREFIX)?.into(), address.into()))
     });
-    marks.collect()
+    entries.collect()
 }
 
 /// Persists the addresses of new hostnames. If `full` is set, also updates changed addresses and
@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn hostname_is_reported_as_new_once() {
         let mut names = LookupSet::default();
-        let mut put = |resource: Option<&Resource>| names.put(&dataplane_at("x").key, resource);
+        let mut put = |resource: Option<&Resource>| names.update(&dataplane_at("x").key, resource);
         assert!(!put(Some(&dataplane_at("10.0.0.1"))));
         assert!(put(Some(&dataplane_at("web.internal"))));
         assert!(!put(Some(&dataplane_at("web.internal"))));

@@ -23,9 +23,10 @@ pub(crate) struct SnapshotCache(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Id of the next stream.
+    /// ID of the next stream.
     next_stream_id: u64,
-    /// All authorized streams, by id. Boxed, because a B-tree node reserves space for 11 values.
+    /// All authorized streams, by proxy and stream ID. Boxed, because a B-tree node reserves space
+    /// for 11 values.
     authorized: BTreeMap<ProxyId, BTreeMap<u64, Box<AuthorizedStream>>>,
     entries: BTreeMap<ProxyId, CacheEntry>,
     /// Proxies that changed since the inventory last checked.
@@ -66,7 +67,8 @@ impl CacheEntry {
             .unwrap_or_default()
     }
 
-    /// Returns the connected process that keeps the proxy name against `instance`, if any.
+    /// Returns the connected process that owns the proxy name and takes precedence over `instance`,
+    /// if any.
     fn conflict(&self, instance: &ProxyInstanceId) -> Option<&ProxyInstanceId> {
         let mut others = self.streams.values().map(|stream| &stream.instance);
         others.find(|other| other.wins_over(instance))
@@ -149,7 +151,7 @@ impl SnapshotCache {
     /// Registers an ADS stream, and closes the streams of a process that it replaces.
     ///
     /// # Errors
-    /// Returns the conflict message if another process keeps the proxy name.
+    /// Returns the conflict message if another process owns the proxy name.
     pub(crate) fn open(
         &self,
         proxy: &AuthenticatedProxy,
@@ -195,14 +197,14 @@ impl SnapshotCache {
         })
     }
 
-    /// Returns the conflict message if another process keeps the proxy name.
+    /// Returns the conflict message if another process owns the proxy name.
     pub(crate) fn conflict(&self, id: &ProxyId, instance: &ProxyInstanceId) -> Option<String> {
         let state = self.lock();
         let conflict = state.entries.get(id)?.conflict(instance)?;
         Some(conflict.conflict_message(instance))
     }
 
-    /// Waits until no other process keeps the proxy name.
+    /// Waits until no other process owns the proxy name.
     pub(crate) async fn wait_for_name(&self, id: &ProxyId, instance: &ProxyInstanceId) {
         let stream_closed = self.lock().stream_closed.clone();
         loop {
@@ -222,7 +224,7 @@ impl SnapshotCache {
         let mut state = self.lock();
         let State {
             authorized,
-            entries: slots,
+            entries,
             ..
         } = &mut *state;
         let Some(streams) = authorized.get_mut(id) else {
@@ -236,7 +238,7 @@ impl SnapshotCache {
             .filter_map(|(stream_id, stream)| Some((*stream_id, check(stream).err()?)))
             .collect();
         for (stream_id, reason) in unauthorized {
-            if let Some(entry) = slots.get_mut(id)
+            if let Some(entry) = entries.get_mut(id)
                 && entry.streams.remove(&stream_id).is_some()
             {
                 // Replace the channel so that this stream gets no more snapshots. The proxy's other

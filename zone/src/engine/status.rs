@@ -18,11 +18,11 @@ use crate::storage::replica;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct EngineStatus {
     /// All builtin gateway Dataplanes, connected or not.
-    pub(crate) proxies: BTreeSet<ProxyId>,
+    pub(crate) gateways: BTreeSet<ProxyId>,
     /// Other proxies that have been rendered or have self-registered.
     pub(crate) sidecars: BTreeSet<ProxyId>,
     /// Connected gateways that no MeshGateway selects.
-    pub(crate) idle: BTreeSet<ProxyId>,
+    pub(crate) idle_gateways: BTreeSet<ProxyId>,
     /// Resources that are not served as written.
     pub(crate) problems: Vec<Problem>,
 }
@@ -33,21 +33,21 @@ impl Engine {
         let mut errors_changed = false;
         for RenderedProxy { id, rendered, .. } in results {
             let errors = rendered.errors.iter().chain(&rendered.notes);
-            errors_changed |= self.config_errors.put(id, errors.cloned().collect());
+            errors_changed |= self.config_errors.set(id, errors.cloned().collect());
         }
         self.status.send_if_modified(|status| {
             let mut changed = false;
             for RenderedProxy { id, idle, .. } in results {
-                if !status.proxies.contains(id) && !status.sidecars.contains(id) {
+                if !status.gateways.contains(id) && !status.sidecars.contains(id) {
                     Arc::make_mut(status).sidecars.insert(id.clone());
                     changed = true;
                 }
-                if status.idle.contains(id) != *idle {
-                    let all = &mut Arc::make_mut(status).idle;
+                if status.idle_gateways.contains(id) != *idle {
+                    let idle_gateways = &mut Arc::make_mut(status).idle_gateways;
                     if *idle {
-                        all.insert(id.clone());
+                        idle_gateways.insert(id.clone());
                     } else {
-                        all.remove(id);
+                        idle_gateways.remove(id);
                     }
                     changed = true;
                 }
@@ -73,14 +73,14 @@ impl Engine {
                 .index
                 .port_conflicts(|id| self.snapshots.is_connected(id)),
             ca_errors,
-            without_mesh: self.without_mesh(),
+            missing_meshes: self.proxies_without_mesh(),
             degraded_services: degraded,
         };
         if !errors_changed && sources == self.problems {
             return;
         }
         self.problems = sources;
-        metrics::unhealthy_endpoints(
+        metrics::set_unhealthy_endpoints(
             self.problems
                 .degraded_services
                 .iter()
@@ -88,7 +88,7 @@ impl Engine {
                 .sum(),
         );
         let problems = self.problems.list(&self.config_errors);
-        metrics::problems(&problems);
+        metrics::set_problems(&problems);
         self.status.send_if_modified(|status| {
             let changed = status.problems != problems;
             if changed {
@@ -99,7 +99,7 @@ impl Engine {
     }
 
     /// Returns the first connected proxy of each missing Mesh.
-    fn without_mesh(&self) -> Vec<ProxyId> {
+    fn proxies_without_mesh(&self) -> Vec<ProxyId> {
         if !self.index.has_missing_mesh() {
             return Vec::new();
         }
@@ -135,11 +135,15 @@ impl Engine {
         self.status.send_if_modified(|status| {
             let is_sidecar = |id: &ProxyId| status.sidecars.contains(id);
             let dropped = removed.iter().filter(|id| {
-                status.proxies.contains(id) || is_sidecar(id) && !index.has_sidecar(id)
+                status.gateways.contains(id) || is_sidecar(id) && !index.has_sidecar(id)
             });
             let dropped: Vec<_> = dropped.collect();
-            let is_known = |id: &&ProxyId| status.proxies.contains(id) && !is_sidecar(id);
-            let added: Vec<_> = affected.iter().filter(|id| !is_known(id)).collect();
+            let is_expected_gateway =
+                |id: &&ProxyId| status.gateways.contains(id) && !is_sidecar(id);
+            let added: Vec<_> = affected
+                .iter()
+                .filter(|id| !is_expected_gateway(id))
+                .collect();
             if dropped.is_empty() && added.is_empty() {
                 return false;
             }
@@ -147,15 +151,15 @@ impl Engine {
             snapshots.mark_changed(dropped.iter().chain(&added).copied());
             let status = Arc::make_mut(status);
             for id in dropped {
-                status.proxies.remove(id);
-                status.idle.remove(id);
+                status.gateways.remove(id);
+                status.idle_gateways.remove(id);
             }
             status
                 .sidecars
                 .retain(|id| !removed.contains(id) || index.has_sidecar(id));
             for id in added {
                 status.sidecars.remove(id);
-                status.proxies.insert(id.clone());
+                status.gateways.insert(id.clone());
             }
             true
         });

@@ -12,7 +12,7 @@ fn idle_checkpoint(checkpoint: &str, stored: &str, local: Revision) -> EngineReq
     EngineRequest::Checkpoint(IdleCheckpoint {
         checkpoint: checkpoint.parse().unwrap(),
         stored: stored.parse().unwrap(),
-        local,
+        local_revision: local,
     })
 }
 

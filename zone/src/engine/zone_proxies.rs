@@ -8,30 +8,34 @@ use torii_render::{PerProxyRenderer, Rendered, render_egress, render_ingress};
 use torii_store::View;
 
 use super::Engine;
-use super::render::{RenderedProxy, identity};
+use super::render::{RenderedProxy, to_proxy_identity};
 
 impl Engine {
     /// Renders an ingress or egress. Returns `None` for any other proxy.
-    pub(super) fn render_zone_proxy(&self, id: &ProxyId, state: &View) -> Option<RenderedProxy> {
+    pub(super) fn render_zone_proxy(
+        &self,
+        id: &ProxyId,
+        store_view: &View,
+    ) -> Option<RenderedProxy> {
         let ingress = self.index.ingress(id);
         let tunnel = self.tunnel.as_ref().map(|identity| &*identity.proxy);
         let ingress = ingress.map(|view| render_ingress(&view, tunnel));
         Some(RenderedProxy {
             id: id.clone(),
             idle: false,
-            rendered: ingress.or_else(|| self.egress(id, state))?,
+            rendered: ingress.or_else(|| self.render_egress_proxy(id, store_view))?,
             renderer: PerProxyRenderer::default(),
         })
     }
 
-    fn egress(&self, id: &ProxyId, state: &View) -> Option<Rendered> {
+    fn render_egress_proxy(&self, id: &ProxyId, store_view: &View) -> Option<Rendered> {
         let view = self.index.egress(id)?;
         let identities = view.meshes.iter().filter_map(|mesh| {
             let mesh = &mesh.sidecar.mesh.name;
             let issued = self
                 .certificates
-                .identity(state, &ProxyId::egresses_in(mesh))?;
-            Some((mesh.clone(), identity(&issued)))
+                .identity(store_view, &ProxyId::egresses_in(mesh))?;
+            Some((mesh.clone(), to_proxy_identity(&issued)))
         });
         Some(render_egress(&view, &identities.collect()))
     }
@@ -41,7 +45,7 @@ impl Engine {
     pub(super) fn affected_by_renewal(&self, due: Vec<ProxyId>) -> BTreeSet<ProxyId> {
         let mut affected = BTreeSet::new();
         for id in due {
-            let users = if is_shared(&id) {
+            let users = if is_shared_egress_id(&id) {
                 self.index.egresses().cloned().collect()
             } else {
                 vec![id.clone()]
@@ -61,7 +65,7 @@ impl Engine {
     pub(super) fn drop_egress_certificates(&self, removed: &BTreeSet<ProxyId>) {
         if removed.iter().any(ProxyId::is_egress) && self.index.egresses().next().is_none() {
             let issued = self.certificates.proxies();
-            for id in issued.iter().filter(|id| is_shared(id)) {
+            for id in issued.iter().filter(|id| is_shared_egress_id(id)) {
                 self.certificates.forget(id);
             }
         }
@@ -69,6 +73,6 @@ impl Engine {
 }
 
 /// Returns whether `id` names the certificate shared by all egresses in a mesh.
-fn is_shared(id: &ProxyId) -> bool {
+fn is_shared_egress_id(id: &ProxyId) -> bool {
     *id == ProxyId::egresses_in(&id.mesh)
 }

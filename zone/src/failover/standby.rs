@@ -95,7 +95,7 @@ impl StandbyState {
     }
 
     /// Returns the proposals that restore the snapshot, or none if the store has already synced.
-    fn plan(&self, view: &View) -> Vec<Proposal> {
+    fn restore_proposals(&self, view: &View) -> Vec<Proposal> {
         if replica::has_synced(view) {
             return Vec::new();
         }
@@ -112,7 +112,7 @@ impl StandbyState {
         metadata.retain(|entry, _| {
             last_known_good::parse_metadata_key(entry).is_none_or(|key| will_exist(&key))
         });
-        system_change::proposals(changes, metadata)
+        system_change::split_into_proposals(changes, metadata)
     }
 }
 
@@ -127,7 +127,9 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> io::Result<Option<Time
     let Some(snapshot) = read.await.map_err(io::Error::other)?? else {
         return Ok(None);
     };
-    let stored = store.update("standby snapshot", |view| (snapshot.plan(view), ()));
+    let stored = store.update("standby snapshot", |view| {
+        (snapshot.restore_proposals(view), ())
+    });
     stored.await.map_err(io::Error::other)?;
     Ok(replica::inherited_since(&store.view()))
 }

@@ -17,7 +17,7 @@ use torii_resource::kinds::Dataplane;
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal, View};
 
 use crate::proxies::admission::{ProxyAdmission, verified_token};
-use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream, shutting_down};
+use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream, shutdown_status};
 
 /// The zone's health discovery service.
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ impl HdsService {
         loop {
             // Re-authorize, because the Dataplane may have changed so that the token no longer
             // matches it.
-            let stored = stream.stored()?;
+            let stored = stream.current_dataplane()?;
             if revision != Some(stored.modified.revision) {
                 revision = Some(stored.modified.revision);
                 let specifier = service_probes(&stored.decode::<Dataplane>().unwrap_or_default());
@@ -88,7 +88,7 @@ impl HdsService {
                 }
             }
             tokio::select! {
-                changed = progress.changed() => changed.map_err(|_| shutting_down())?,
+                changed = progress.changed() => changed.map_err(|_| shutdown_status())?,
                 message = stream.next() => {
                     let Some(message) = message? else {
                         return Ok(());

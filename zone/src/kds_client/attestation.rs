@@ -26,7 +26,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
             let message = AttestRequest {
                 token: token.to_string(),
             };
-            let request = match connect::request(kds, message).await {
+            let request = match connect::build_request(kds, message).await {
                 Ok(request) => request,
                 Err(error) => return error.to_string(),
             };

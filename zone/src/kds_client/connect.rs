@@ -74,14 +74,14 @@ pub(super) enum ConnectError {
 
 /// Connects to a global. Only connecting has a timeout; calls on the connection have none
 /// (kds §1.1).
-pub(super) async fn channel(
+pub(super) async fn open_channel(
     config: &ZoneConfig,
     trust_bundle: &TrustBundle,
     address: &GlobalAddress,
 ) -> Result<Channel, ConnectError> {
     let transport_error = |error: tonic::transport::Error| ConnectError::Transport {
         address: address.to_string(),
-        reason: cause(&error),
+        reason: describe_cause(&error),
     };
     let endpoint = Endpoint::from_shared(format!("http://{}", address.authority()))
         .map_err(transport_error)?
@@ -138,7 +138,10 @@ fn configure_tcp<R>(mut connector: HttpConnector<R>) -> HttpConnector<R> {
 
 /// Builds a request with the zone's headers. The token file is read every time, so tokens can
 /// rotate without a restart.
-pub(super) async fn request<T>(kds: &KdsClient, message: T) -> Result<Request<T>, ConnectError> {
+pub(super) async fn build_request<T>(
+    kds: &KdsClient,
+    message: T,
+) -> Result<Request<T>, ConnectError> {
     let config = &kds.config;
     let token = match &config.token_file {
         Some(path) => Some(token::from_text(&read_file(path).await?, path)?),
@@ -148,7 +151,7 @@ pub(super) async fn request<T>(kds: &KdsClient, message: T) -> Result<Request<T>
     if let Some(token) = &validity {
         expiry::record_zone_token(&config.name, token);
     }
-    kds.update_status(|standing| standing.token = validity);
+    kds.update_status(|status| status.token = validity);
     let mut request = Request::new(message);
     kuma::add_zone_headers(
         request.metadata_mut(),
@@ -197,7 +200,7 @@ async fn read_file(path: &Path) -> Result<String, ConnectError> {
 
 /// Returns a readable cause: a known TLS failure, or the last error in the chain. Tonic's own
 /// message is only "transport error".
-fn cause(error: &(dyn std::error::Error + 'static)) -> String {
+fn describe_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let last = std::iter::successors(Some(error), |error| error.source()).last();
     let fallback = || last.unwrap_or(error).to_string();
     explain_handshake_error(error).map_or_else(fallback, str::to_owned)

@@ -45,7 +45,7 @@ pub(super) async fn run(
     kds.update_status(|status| status.approval_pending = false);
     let (queue, requests) = mpsc::channel(driver::QUEUE_CAPACITY);
     let never_synced = !replica::has_synced(&view);
-    let requests = driver::requests(requests, node(kds, &fence, never_synced));
+    let requests = driver::encode_requests(requests, node_info(kds, &fence, never_synced));
     let requests = requests.inspect(on_first_ack(kds, address));
     let baseline = view.iter().map(|resource| &**resource);
     let baseline = LocalBaseline::from_resources(
@@ -64,26 +64,33 @@ pub(super) async fn run(
         },
     });
     drop(view);
-    let request = match connect::request(kds, requests).await {
+    let request = match connect::build_request(kds, requests).await {
         Ok(request) => request,
         Err(error) => return error.to_string().into(),
     };
     // An operator's approval takes effect on a new stream, not through this channel.
-    let (controls, control) = mpsc::channel(1);
-    let responses = Box::pin(responses(channel, request));
+    let (control_tx, control_rx) = mpsc::channel(1);
+    let responses = Box::pin(open_responses(channel, request));
     let store = |transaction| {
         // Spawn a task, so that the write completes even if the stream is dropped.
         let persist = ingest::persist(kds.clone(), transaction);
         let persist = kds.persist_tasks.spawn(persist);
         async move { persist.await.unwrap_or_else(|error| Err(error.to_string())) }
     };
-    let receiving = driver::run_receiver(receiver, responses, queue, control, store, |approval| {
-        tracing::warn!(%approval, "initial sync from the global control plane is pending operator approval");
-        kds.update_status(|status| set_pending_approval(status, address, &approval));
-    });
+    let receiving = driver::run_receiver(
+        receiver,
+        responses,
+        queue,
+        control_rx,
+        store,
+        |approval| {
+            tracing::warn!(%approval, "initial sync from the global control plane is pending operator approval");
+            kds.update_status(|status| set_pending_approval(status, address, &approval));
+        },
+    );
     let end = tokio::select! {
         end = receiving => end,
-        () = retry_conflicts(kds, controls) => CloseReason::Stopped,
+        () = retry_conflicts(kds, control_tx) => CloseReason::Stopped,
     };
     Disconnected {
         reason: describe_close(kds, &end),
@@ -93,7 +100,7 @@ pub(super) async fn run(
 
 /// Requests a resource again once the zone resource with the same name is deleted. Returns when the
 /// store stops.
-async fn retry_conflicts(kds: &KdsClient, controls: mpsc::Sender<receiver::ReceiverEvent>) {
+async fn retry_conflicts(kds: &KdsClient, control_tx: mpsc::Sender<receiver::ReceiverEvent>) {
     let mut status = kds.status.subscribe();
     let mut batches = kds.store.watch(kds.store.view().revision());
     let mut requested = BTreeSet::new();
@@ -102,7 +109,7 @@ async fn retry_conflicts(kds: &KdsClient, controls: mpsc::Sender<receiver::Recei
             ingest::resolved_conflicts(&kds.store.view(), &status.borrow_and_update().conflicts);
         if !resolved.is_empty() && resolved != requested {
             // The channel closes only when the stream ends.
-            let _ = controls
+            let _ = control_tx
                 .send(receiver::ReceiverEvent::RetryKeys(resolved.clone()))
                 .await;
         }
@@ -118,7 +125,7 @@ async fn retry_conflicts(kds: &KdsClient, controls: mpsc::Sender<receiver::Recei
 
 /// Opens the stream lazily and returns its responses. Subscriptions must be queued first, because a
 /// Kuma global sends headers only with its first response.
-fn responses(
+fn open_responses(
     channel: Channel,
     request: Request<impl Stream<Item = DeltaDiscoveryRequest> + Send + 'static>,
 ) -> impl Stream<Item = Result<DeltaDiscoveryResponse, Status>> {
@@ -134,7 +141,7 @@ fn responses(
 
 /// Returns the node info, which includes the latest checkpoint unless an operator has approved the
 /// next global.
-fn node(kds: &KdsClient, fence: &FenceState, never_synced: bool) -> NodeInfo {
+fn node_info(kds: &KdsClient, fence: &FenceState, never_synced: bool) -> NodeInfo {
     NodeInfo {
         id: kds.config.name.clone(),
         instance: kds.server_info.instance_id.clone(),

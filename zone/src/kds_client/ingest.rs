@@ -40,7 +40,7 @@ struct IngestPlan {
     stored_checkpoint: Option<Checkpoint>,
 }
 
-fn plan(view: &View, transaction: &Transaction) -> IngestPlan {
+fn plan_ingest(view: &View, transaction: &Transaction) -> IngestPlan {
     let mut changes: BTreeMap<ResourceKey, Change> = BTreeMap::new();
     let mut rejected = transaction.rejected.clone();
     let mut metadata = fence_metadata(&transaction.fence_state);
@@ -49,7 +49,7 @@ fn plan(view: &View, transaction: &Transaction) -> IngestPlan {
     }
     for (kind, change) in &transaction.types {
         if restored_kind(kind).is_some() {
-            for resource in recovered(view, change) {
+            for resource in resources_to_recover(view, change) {
                 if resource.label(label::REGISTERED).is_some()
                     && let Some(proxy) = ProxyId::from_key(&resource.key)
                 {
@@ -77,7 +77,7 @@ fn plan(view: &View, transaction: &Transaction) -> IngestPlan {
         }
         // A key in both lists is an update (kds §1.6).
         for (key, resource) in &change.upserts {
-            match upsert(view, resource) {
+            match plan_upsert(view, resource) {
                 Ok((stored, Some(change))) => {
                     changes.insert(stored, change);
                 }
@@ -96,7 +96,7 @@ fn plan(view: &View, transaction: &Transaction) -> IngestPlan {
     IngestPlan {
         proposals: match stored_checkpoint {
             Some(_) => Vec::new(),
-            None => system_change::proposals(changes, metadata),
+            None => system_change::split_into_proposals(changes, metadata),
         },
         rejected,
         stored_checkpoint,
@@ -120,7 +120,10 @@ fn deferrable_from(view: &View, fence: &FenceState) -> Option<Checkpoint> {
 
 /// Returns the zone's own resources to recover after disk loss. Only missing resources in the
 /// initial sync count: existing ones are newer, and later updates originate from this zone.
-fn recovered<'a>(view: &'a View, change: &'a TypeChange) -> impl Iterator<Item = &'a Resource> {
+fn resources_to_recover<'a>(
+    view: &'a View,
+    change: &'a TypeChange,
+) -> impl Iterator<Item = &'a Resource> {
     let initial = change.upserts.values().filter(move |_| change.full);
     initial.filter(move |resource| {
         view.get(&resource.key).is_none() && !replica::is_from_global(resource)
@@ -128,7 +131,10 @@ fn recovered<'a>(view: &'a View, change: &'a TypeChange) -> impl Iterator<Item =
 }
 
 /// Returns a resource's key in the store, and the change needed to store it, if any.
-fn upsert(view: &View, resource: &Resource) -> Result<(ResourceKey, Option<Change>), &'static str> {
+fn plan_upsert(
+    view: &View,
+    resource: &Resource,
+) -> Result<(ResourceKey, Option<Change>), &'static str> {
     let imported = SyncOrigin::Global.import(resource.clone());
     let imported = imported.map_err(|error| error.reason)?;
     let key = imported.key.clone();
@@ -167,7 +173,7 @@ pub(super) fn resolved_conflicts(
 
 /// Returns the import failures after a transaction. Any update of a resource replaces its earlier
 /// failure.
-fn conflicts(
+fn updated_conflicts(
     previous: &BTreeSet<InvalidResource>,
     transaction: &Transaction,
     rejected: Vec<InvalidResource>,
@@ -206,7 +212,7 @@ fn conflicts(
 pub(super) async fn persist(kds: KdsClient, transaction: Transaction) -> Result<(), String> {
     let started = Instant::now();
     let stored = kds.store.update("global control plane", |view| {
-        let plan = plan(view, &transaction);
+        let plan = plan_ingest(view, &transaction);
         (plan.proposals, (plan.rejected, plan.stored_checkpoint))
     });
     let (revision, (rejected, stored_checkpoint)) =
@@ -218,16 +224,16 @@ pub(super) async fn persist(kds: KdsClient, transaction: Transaction) -> Result<
         metrics::record_persist(started.elapsed());
     }
     kds.pending_fence.send_replace(fence);
-    kds.update_status(|standing| {
-        standing.conflicts = conflicts(&standing.conflicts, &transaction, rejected);
-        standing.standby_since = None;
+    kds.update_status(|status| {
+        status.conflicts = updated_conflicts(&status.conflicts, &transaction, rejected);
+        status.standby_since = None;
     });
     if let Some(checkpoint) = transaction.checkpoint {
-        metrics::revision(checkpoint.revision.0);
+        metrics::set_revision(checkpoint.revision.0);
         kds.engine.report_checkpoint(IdleCheckpoint {
             stored: stored_checkpoint.unwrap_or_else(|| checkpoint.clone()),
             checkpoint,
-            local: revision,
+            local_revision: revision,
         });
     }
     Ok(())
@@ -248,7 +254,7 @@ pub(super) async fn flush_checkpoint(
         // An operator may have approved another global in the meantime.
         let metadata = deferrable_from(view, &fence).map(|_| fence_metadata(&fence));
         (
-            system_change::proposals(Vec::new(), metadata.unwrap_or_default()),
+            system_change::split_into_proposals(Vec::new(), metadata.unwrap_or_default()),
             (),
         )
     });

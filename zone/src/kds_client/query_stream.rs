@@ -29,7 +29,7 @@ const ENVELOPE_BYTES: usize = 1 << 10;
 /// build), stays idle for the rest of the connection.
 pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     let (queue, results) = mpsc::channel(1);
-    let request = match connect::request(kds, ReceiverStream::new(results)).await {
+    let request = match connect::build_request(kds, ReceiverStream::new(results)).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
@@ -59,7 +59,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
 /// Handles a query the same way as the zone's REST API.
 async fn handle_query(handler: &ProxyQueryHandler, query: Query) -> QueryResult {
     let result = match query.subject {
-        Some(about) => handler.query(about, None).await,
+        Some(subject) => handler.query(subject, None).await,
         None => Err(Problem::bad_request(format!(
             "zone {} does not support this query because it is older than the global control plane",
             handler.zone
@@ -89,9 +89,9 @@ async fn into_parts(response: Response) -> (StatusCode, Vec<u8>) {
     (status, body.unwrap_or_default().to_vec())
 }
 
-fn query_result(number: u64, status: StatusCode, body: Vec<u8>) -> QueryResult {
+fn query_result(id: u64, status: StatusCode, body: Vec<u8>) -> QueryResult {
     QueryResult {
-        id: number,
+        id,
         status: status.as_u16().into(),
         body,
     }

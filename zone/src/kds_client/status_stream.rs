@@ -25,7 +25,7 @@ const MAX_BATCH_DELAY: Duration = Duration::from_millis(25);
 /// for the rest of the connection.
 pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     let (queue, reports) = mpsc::channel(1);
-    let request = match connect::request(kds, ReceiverStream::new(reports)).await {
+    let request = match connect::build_request(kds, ReceiverStream::new(reports)).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
@@ -69,7 +69,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         // that it has not been sent.
         let current_progress = progress.borrow_and_update().clone();
         let delta = kds.inventory.since(counter);
-        counter = delta.counter;
+        counter = delta.cursor;
         let problems = engine_status.borrow_and_update().problems.clone();
         let current_status = status.borrow_and_update().clone();
         name_conflicts.mark_unchanged();

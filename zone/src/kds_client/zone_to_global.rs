@@ -26,8 +26,8 @@ const EVENT_QUEUE_SIZE: usize = 16;
 /// Runs the stream and returns why it ended.
 pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     let (queue, responses) = mpsc::channel(driver::QUEUE_CAPACITY);
-    let responses = driver::responses(responses, kds.config.name.clone());
-    let request = match connect::request(kds, responses).await {
+    let responses = driver::encode_responses(responses, kds.config.name.clone());
+    let request = match connect::build_request(kds, responses).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
@@ -39,7 +39,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
         Err(status) => return status.to_string(),
     };
     let (peer, requests) = match driver::peek_peer(requests).await {
-        Ok(introduced) => introduced,
+        Ok(peeked) => peeked,
         Err(end) => return end.to_string(),
     };
     let scope = SyncScope::ToGlobal {
@@ -101,11 +101,12 @@ impl AckTracker {
             }
             SenderAction::Acknowledged {
                 type_name,
-                checkpoint: mark,
+                checkpoint,
                 all_accepted: true,
             } => {
                 self.retries.remove(&type_name);
-                self.replica_progress.record(&type_name, mark.revision);
+                self.replica_progress
+                    .record(&type_name, checkpoint.revision);
                 Some((type_name, None))
             }
             SenderAction::Send(_) | SenderAction::Acknowledged { .. } => None,
@@ -207,10 +208,10 @@ mod tests {
         }));
         assert!(reported[0].contains("no database"), "{reported:?}");
         assert_eq!(acks.retries.next_due().await, dataplane);
-        let acked = |is_whole| SenderAction::Acknowledged {
+        let acked = |all_accepted| SenderAction::Acknowledged {
             type_name: dataplane.clone(),
             checkpoint: "east/1/4".parse().unwrap(),
-            all_accepted: is_whole,
+            all_accepted,
         };
         assert_eq!(
             handle(acked(false)).len(),

@@ -95,7 +95,7 @@ impl ProxyCertificates {
     /// for renewal. If issuing fails, returns the previous one.
     ///
     /// Returns `None` if the mesh has no mTLS, the Dataplane does not exist, or no certificate
-    /// could ever be issued (see [`ProxyCertificates::faults`]).
+    /// could ever be issued (see [`ProxyCertificates::ca_errors`]).
     ///
     /// Signing blocks the calling thread for 1-2 ms.
     pub(crate) fn identity(&self, view: &View, id: &ProxyId) -> Option<Arc<IssuedIdentity>> {
@@ -105,7 +105,7 @@ impl ProxyCertificates {
         };
         let now = (self.shared.clock)();
         let signer = {
-            let mut state = self.state();
+            let mut state = self.lock();
             let Some(signer) = state.cas.signer(view, &desired.mesh) else {
                 return state.table.last(id);
             };
@@ -131,18 +131,18 @@ impl ProxyCertificates {
             now,
         };
         let result = signer.ca.issue(request);
-        let mut state = self.state();
+        let mut state = self.lock();
         let identity = match result {
             Ok(issued) => {
-                metrics::issued();
-                let identity = Arc::new(identity(issued, now));
+                metrics::record_issued();
+                let identity = Arc::new(to_issued_identity(issued, now));
                 state
                     .table
                     .record_issued(id, desired, signer, Arc::clone(&identity));
                 Some(identity)
             }
             Err(error) => {
-                metrics::failed();
+                metrics::record_failure();
                 tracing::warn!(proxy = %id, %error, "failed to issue workload certificate");
                 state.table.record_failure(id, now);
                 state.table.last(id)
@@ -181,7 +181,7 @@ impl ProxyCertificates {
         loop {
             let now = (self.shared.clock)();
             let (due, next) = {
-                let mut state = self.state();
+                let mut state = self.lock();
                 (state.table.take_due(now), state.table.next_due())
             };
             if !due.is_empty() {
@@ -203,20 +203,20 @@ impl ProxyCertificates {
     /// Drops a proxy's certificate, for example when its stream ends. Its next stream gets a new
     /// one.
     pub(crate) fn forget(&self, id: &ProxyId) {
-        self.state().table.forget(id);
+        self.lock().table.forget(id);
     }
 
     /// Returns the CA error of each mesh whose CA is unusable. The message names the Secret.
     pub(crate) fn ca_errors(&self, view: &View) -> BTreeMap<String, String> {
-        self.state().cas.errors(view)
+        self.lock().cas.errors(view)
     }
 
     /// Returns the proxies that have a certificate.
     pub(crate) fn proxies(&self) -> BTreeSet<ProxyId> {
-        self.state().table.proxies()
+        self.lock().table.proxies()
     }
 
-    fn state(&self) -> MutexGuard<'_, CertificateState> {
+    fn lock(&self) -> MutexGuard<'_, CertificateState> {
         // The state is consistent after every statement, so poisoning can be ignored.
         self.shared
             .state
@@ -233,7 +233,7 @@ impl fmt::Debug for ProxyCertificates {
     }
 }
 
-fn identity(issued: WorkloadCertificate, now: Timestamp) -> IssuedIdentity {
+fn to_issued_identity(issued: WorkloadCertificate, now: Timestamp) -> IssuedIdentity {
     IssuedIdentity {
         chain_pem: issued.chain_pem,
         key_pem: issued.key_pem,

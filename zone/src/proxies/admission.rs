@@ -51,8 +51,8 @@ pub(crate) struct ProxyAdmission {
     pub(crate) keys: TokenKeys,
     pub(crate) snapshots: SnapshotCache,
     pub(crate) engine: engine::EngineHandle,
-    pub(crate) reports: ProxyStatusTable,
-    pub(crate) grace: Duration,
+    pub(crate) status_table: ProxyStatusTable,
+    pub(crate) grace_period: Duration,
     /// How long a proxy waits for another process to release its name. Defaults to
     /// [`NAME_RELEASE_TIMEOUT`].
     pub(crate) name_release_timeout: Duration,
@@ -170,7 +170,7 @@ impl ProxyAdmission {
         let connecting = self.disconnects.begin_connect(&id).await;
         let proxy = match submitted {
             Some(resource) => {
-                let submitted = SubmittedDataplane::new(&resource, instance.replaces);
+                let submitted = SubmittedDataplane::new(&resource, instance.replace_unix_ms);
                 self.register(&id, &token, &resource, submitted).await?
             }
             None => {
@@ -190,10 +190,10 @@ impl ProxyAdmission {
             .open(&proxy, first.dataplane_features(), &instance);
         let SnapshotWatch {
             desired,
-            authorization: entitlement,
+            authorization,
             guard: snapshot_guard,
         } = opened.map_err(|reason| self.reject_name_conflict(&id, &reason))?;
-        let ended = self.watch_authorization(&proxy, entitlement)?;
+        let revoked = self.watch_authorization(&proxy, authorization)?;
         drop(connecting);
         if id.is_ingress() {
             self.advertised_services.trigger_reconcile();
@@ -216,7 +216,7 @@ impl ProxyAdmission {
         Ok(ProxyStream {
             key,
             desired,
-            revoked: ended,
+            revoked,
             client_closed: graceful_close,
             guard: Box::new(guard),
         })
@@ -278,7 +278,7 @@ impl ProxyAdmission {
     /// cannot grow the table.
     pub(crate) fn record_rejection(&self, id: &ProxyId, reason: &str) {
         if self.store.view().get(&id.key()).is_some() {
-            self.reports.record_rejection(id, reason);
+            self.status_table.record_connection_rejected(id, reason);
         }
     }
 
@@ -429,7 +429,8 @@ impl ProxyAdmission {
     /// reconnect are deregistered.
     pub(crate) fn start_grace_periods(&self) {
         for id in replica::registered(&self.store.view()) {
-            self.disconnects.begin(id, RECONNECT_WINDOW.max(self.grace));
+            self.disconnects
+                .begin(id, RECONNECT_WINDOW.max(self.grace_period));
         }
     }
 }
@@ -449,7 +450,7 @@ impl Drop for StreamGuard {
         let grace = if graceful {
             Duration::ZERO
         } else {
-            self.admission.grace
+            self.admission.grace_period
         };
         // Keep Dataplanes when the zone shuts down, so that they are present after a restart.
         if !self.admission.shutdown.is_stopping() {

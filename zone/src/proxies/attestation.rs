@@ -38,7 +38,7 @@ impl AttestationTokens {
         Some(AttestationGuard {
             registry: self.clone(),
             mesh,
-            text,
+            token: text,
         })
     }
 
@@ -59,7 +59,7 @@ impl fmt::Debug for AttestationTokens {
 pub(crate) struct AttestationGuard {
     registry: AttestationTokens,
     mesh: String,
-    text: Arc<str>,
+    token: Arc<str>,
 }
 
 impl fmt::Debug for AttestationGuard {
@@ -74,7 +74,7 @@ impl Drop for AttestationGuard {
             let Some(tokens) = all.get_mut(&self.mesh) else {
                 return false;
             };
-            let is_same = |token: &Arc<str>| Arc::ptr_eq(token, &self.text);
+            let is_same = |token: &Arc<str>| Arc::ptr_eq(token, &self.token);
             let position = tokens.iter().position(is_same);
             if let Some(position) = position {
                 tokens.remove(position);

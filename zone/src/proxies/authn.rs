@@ -10,7 +10,7 @@ use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::{AdmissionContext, CompactMap, Mode, ParsedResource};
 
-/// A proxy whose token matches its Dataplane. Created only by [`authorize`](Self::prove).
+/// A proxy whose token matches its Dataplane. Created only by [`authorize`](Self::authorize).
 #[derive(Clone, Debug)]
 pub(crate) struct AuthenticatedProxy {
     id: ProxyId,

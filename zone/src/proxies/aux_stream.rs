@@ -58,7 +58,7 @@ impl<T> AuxStream<T> {
         let Ok(Some(message)) = self.inbound.message().await else {
             return Ok(None);
         };
-        self.stored()?;
+        self.current_dataplane()?;
         Ok(Some(message))
     }
 
@@ -66,7 +66,7 @@ impl<T> AuxStream<T> {
     ///
     /// # Errors
     /// Fails if the Dataplane was deleted or no longer matches the token.
-    pub(crate) fn stored(&self) -> Result<Arc<Resource>, Status> {
+    pub(crate) fn current_dataplane(&self) -> Result<Arc<Resource>, Status> {
         let view = self.admission.store.view();
         self.admission
             .authorize_stored(&self.token, &self.id, &view)?;
@@ -76,9 +76,9 @@ impl<T> AuxStream<T> {
 }
 
 impl ProxyAdmission {
-    /// Serves an auxiliary stream. `node` extracts the node from the first message. `handler` then
-    /// runs the stream, and its error is sent to the client. It is cancelled when the proxy is no
-    /// longer authorized. `name` is used in logs.
+    /// Serves an auxiliary stream. `extract_node` reads the node from the first message. `handler`
+    /// then runs the stream, and its error is sent to the client. It is cancelled when the proxy is
+    /// no longer authorized. `name` is used in logs.
     ///
     /// # Errors
     /// Fails if the request did not pass through the authentication middleware.
@@ -86,7 +86,7 @@ impl ProxyAdmission {
         &self,
         name: &'static str,
         request: Request<Streaming<In>>,
-        node: impl FnOnce(In) -> Result<Node, Status> + Send + 'static,
+        extract_node: impl FnOnce(In) -> Result<Node, Status> + Send + 'static,
         handler: impl FnOnce(AuxStream<In>, AuxSender<Out>) -> Fut + Send + 'static,
     ) -> Result<AuxResponse<Out>, Status>
     where
@@ -105,11 +105,11 @@ impl ProxyAdmission {
                 };
                 let (stream, unauthorized) = admission
                     .clone()
-                    .open_aux_stream(token, &node(first)?, inbound)
+                    .open_aux_stream(token, &extract_node(first)?, inbound)
                     .await?;
                 tokio::select! {
                     biased;
-                    _ = admission.shutdown.stopping() => Err(shutting_down()),
+                    _ = admission.shutdown.stopping() => Err(shutdown_status()),
                     status = unauthorized => Err(status),
                     result = handler(stream, sender.clone()) => result,
                 }
@@ -162,7 +162,7 @@ impl ProxyAdmission {
                     result => return result,
                 }
                 if progress.changed().await.is_err() {
-                    return Err(shutting_down());
+                    return Err(shutdown_status());
                 }
             }
         };
@@ -215,7 +215,7 @@ fn not_found(id: &ProxyId) -> Status {
 }
 
 /// Returns the status sent to clients during shutdown.
-pub(crate) fn shutting_down() -> Status {
+pub(crate) fn shutdown_status() -> Status {
     Status::unavailable("the zone control plane is shutting down; reconnect")
 }
 

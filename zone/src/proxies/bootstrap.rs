@@ -26,6 +26,6 @@ pub(crate) fn fuzz(body: &[u8]) {
         has_service_probe: false,
         trusted_ca_base64: "",
     };
-    let document = config::document(&request, &settings);
+    let document = config::build_bootstrap(&request, &settings);
     assert!(document.is_object());
 }

@@ -340,11 +340,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn mass_disconnect_extends_grace_period_until_zone_is_reachable() {
         let tracker = DisconnectTracker::default();
-        let count_expired = |tracker: &DisconnectTracker, (disconnected, here)| {
+        let count_expired = |tracker: &DisconnectTracker, (disconnected, connected)| {
             let expired = tracker.take_expired(|_| false).proxies;
             let not_extended = expired
                 .into_iter()
-                .filter(|id| !tracker.extend_grace_period(id, disconnected, here));
+                .filter(|id| !tracker.extend_grace_period(id, disconnected, connected));
             not_extended.count()
         };
         for name in ["a", "b"] {

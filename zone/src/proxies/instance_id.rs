@@ -14,28 +14,28 @@ pub(crate) struct ProxyInstanceId {
     /// Human-readable process name. Empty if unknown.
     name: String,
     /// Unix time in milliseconds at which it was started with `--replace`, or 0.
-    pub(crate) replaces: u64,
+    pub(crate) replace_unix_ms: u64,
 }
 
 impl ProxyInstanceId {
     /// Reads the identity from node metadata.
     pub(crate) fn from_metadata(metadata: Option<&Struct>) -> Self {
-        let field = |key| text(dynamic(metadata?)?, key);
+        let field = |key| string_field(dynamic_metadata(metadata?)?, key);
         // Each `kuma-dp` process has its own working directory.
         let from_workdir = || {
             Some(format!(
                 "process with workdir {}",
-                text(metadata?, "workdir")?
+                string_field(metadata?, "workdir")?
             ))
         };
         let name = field("torii.process")
             .map(str::to_owned)
             .or_else(from_workdir);
         let name = name.map(|name| name.chars().take(MAX_NAME_CHARS).collect());
-        let replaces = field("torii.replace").and_then(|value| value.parse().ok());
+        let replace_unix_ms = field("torii.replace").and_then(|value| value.parse().ok());
         Self {
             name: name.unwrap_or_default(),
-            replaces: replaces.unwrap_or_default(),
+            replace_unix_ms: replace_unix_ms.unwrap_or_default(),
         }
     }
 
@@ -46,7 +46,7 @@ impl ProxyInstanceId {
 
     /// Returns whether this process keeps the proxy name when `other` claims it.
     pub(crate) fn wins_over(&self, other: &Self) -> bool {
-        self.is_different(other) && other.replaces <= self.replaces
+        self.is_different(other) && other.replace_unix_ms <= self.replace_unix_ms
     }
 
     /// Returns the error message for `other`, which is rejected while this process is connected.
@@ -59,14 +59,14 @@ impl ProxyInstanceId {
     }
 }
 
-fn dynamic(metadata: &Struct) -> Option<&Struct> {
+fn dynamic_metadata(metadata: &Struct) -> Option<&Struct> {
     match metadata.fields.get("dynamicMetadata")?.kind.as_ref()? {
         Kind::StructValue(dynamic) => Some(dynamic),
         _ => None,
     }
 }
 
-fn text<'a>(fields: &'a Struct, key: &str) -> Option<&'a str> {
+fn string_field<'a>(fields: &'a Struct, key: &str) -> Option<&'a str> {
     match fields.fields.get(key)?.kind.as_ref()? {
         Kind::StringValue(text) if !text.is_empty() => Some(text),
         _ => None,
@@ -77,10 +77,10 @@ fn text<'a>(fields: &'a Struct, key: &str) -> Option<&'a str> {
 mod tests {
     use super::*;
 
-    fn process(name: &str, replaces: u64) -> ProxyInstanceId {
+    fn process(name: &str, replace_unix_ms: u64) -> ProxyInstanceId {
         ProxyInstanceId {
             name: name.to_owned(),
-            replaces,
+            replace_unix_ms,
         }
     }
 

@@ -28,7 +28,7 @@ const MAX_TOMBSTONES: usize = 1_024;
 pub(crate) struct ProxyInventory {
     engine_status: watch::Receiver<Arc<EngineStatus>>,
     snapshots: SnapshotCache,
-    reports: ProxyStatusTable,
+    status_table: ProxyStatusTable,
     state: Arc<Mutex<InventoryState>>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct ProxyInventory {
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct InventoryDelta {
     /// The cursor to pass to the next read.
-    pub(crate) counter: u64,
+    pub(crate) cursor: u64,
     /// Whether `reports` is the complete list.
     pub(crate) full: bool,
     /// Changed proxies. Revisions are omitted for proxies that are in sync.
@@ -50,21 +50,21 @@ struct InventoryState {
     entries: BTreeMap<ProxyId, InventoryEntry>,
     /// Proxies ordered by their last change.
     by_change: BTreeMap<u64, ProxyId>,
-    counter: u64,
+    last_change_seq: u64,
     /// Cursor into the ADS status table.
-    reports_cursor: u64,
+    status_cursor: u64,
     /// Number of tombstones.
     tombstones: usize,
     /// A reader with an older cursor has missed pruned tombstones.
     pruned_at: u64,
-    states: BTreeMap<ProxyState, usize>,
+    state_counts: BTreeMap<ProxyState, usize>,
 }
 
 #[derive(Debug)]
 struct InventoryEntry {
     /// `None` for a tombstone.
     report: Option<ProxyReport>,
-    changed: u64,
+    change_seq: u64,
 }
 
 impl ProxyInventory {
@@ -72,32 +72,32 @@ impl ProxyInventory {
     pub(crate) fn new(
         engine_status: watch::Receiver<Arc<EngineStatus>>,
         snapshots: SnapshotCache,
-        reports: ProxyStatusTable,
+        status_table: ProxyStatusTable,
     ) -> Self {
         Self {
             engine_status,
             snapshots,
-            reports,
+            status_table,
             state: Arc::default(),
         }
     }
 
-    /// Returns the changes since `counter`, or all proxies if it is 0.
-    pub(crate) fn since(&self, counter: u64) -> InventoryDelta {
-        self.refreshed().since(counter)
+    /// Returns the changes since `cursor`, or all proxies if it is 0.
+    pub(crate) fn since(&self, cursor: u64) -> InventoryDelta {
+        self.refreshed().since(cursor)
     }
 
     /// Returns a receiver that is notified when proxy status changes. Notifications may be
     /// spurious.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
-        self.reports.changes()
+        self.status_table.subscribe()
     }
 
     /// Waits until no proxy has pending configuration.
     pub(crate) async fn wait_until_idle(&self) {
-        let mut proxies = self.reports.changes();
+        let mut proxies = self.status_table.subscribe();
         let is_busy = |state: &InventoryState| {
-            let pending = state.states.get(&ProxyState::Pending);
+            let pending = state.state_counts.get(&ProxyState::Pending);
             pending.is_some_and(|count| *count > 0)
         };
         while is_busy(&self.refreshed()) && proxies.changed().await.is_ok() {}
@@ -106,7 +106,7 @@ impl ProxyInventory {
     /// Keeps the proxy metrics up to date even without readers. Returns when the engine stops.
     pub(crate) async fn run(self) {
         let mut engine_status = self.engine_status.clone();
-        let mut proxies = self.reports.changes();
+        let mut proxies = self.status_table.subscribe();
         loop {
             drop(self.refreshed());
             tokio::select! {
@@ -122,8 +122,8 @@ impl ProxyInventory {
         // The state is consistent after every statement, so poisoning can be ignored.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let mut ids = self.snapshots.take_changed();
-        let (reports_cursor, changed) = self.reports.changed_since(state.reports_cursor);
-        state.reports_cursor = reports_cursor;
+        let (status_cursor, changed) = self.status_table.changed_since(state.status_cursor);
+        state.status_cursor = status_cursor;
         ids.extend(changed.iter().map(|id| ProxyId::clone(id)));
         if ids.is_empty() {
             return state;
@@ -131,25 +131,25 @@ impl ProxyInventory {
         let engine_status = Arc::clone(&self.engine_status.borrow());
         let now = u64::try_from(clock::now().as_millisecond()).unwrap_or_default();
         for id in ids {
-            let report = self.report(&id, &engine_status);
+            let report = self.build_report(&id, &engine_status);
             state.put(id, report, now);
         }
-        metrics::proxies(&state.states);
+        metrics::set_proxies(&state.state_counts);
         state
     }
 
-    fn report(&self, id: &ProxyId, engine_status: &EngineStatus) -> Option<ProxyReport> {
-        let status = self.reports.get(id);
-        if !engine_status.proxies.contains(id) && !engine_status.sidecars.contains(id) {
+    fn build_report(&self, id: &ProxyId, engine_status: &EngineStatus) -> Option<ProxyReport> {
+        let status = self.status_table.get(id);
+        if !engine_status.gateways.contains(id) && !engine_status.sidecars.contains(id) {
             if status.is_some_and(|status| !status.connected) {
-                self.reports.remove(id);
+                self.status_table.remove(id);
             }
             return None;
         }
         let expected = ExpectedProxy {
             status,
             published: self.snapshots.published_revision(id),
-            idle: engine_status.idle.contains(id),
+            idle: engine_status.idle_gateways.contains(id),
         };
         // Omit revisions, so that the report of an in-sync proxy does not change with every new
         // revision.
@@ -179,14 +179,15 @@ impl InventoryState {
         if previous == report.as_ref() {
             return;
         }
-        if let Some(count) =
-            previous.and_then(|previous| self.states.get_mut(&ProxyState::from_report(previous)))
-        {
+        if let Some(count) = previous.and_then(|previous| {
+            self.state_counts
+                .get_mut(&ProxyState::from_report(previous))
+        }) {
             *count -= 1;
         }
         if let Some(report) = &report {
             *self
-                .states
+                .state_counts
                 .entry(ProxyState::from_report(report))
                 .or_default() += 1;
         }
@@ -194,33 +195,34 @@ impl InventoryState {
         self.tombstones -= usize::from(was_tombstone);
         self.tombstones += usize::from(report.is_none());
         if let Some(entry) = entry {
-            self.by_change.remove(&entry.changed);
+            self.by_change.remove(&entry.change_seq);
         }
-        self.counter += 1;
-        self.by_change.insert(self.counter, id.clone());
-        let changed = self.counter;
-        self.entries.insert(id, InventoryEntry { report, changed });
+        self.last_change_seq += 1;
+        self.by_change.insert(self.last_change_seq, id.clone());
+        let change_seq = self.last_change_seq;
+        self.entries
+            .insert(id, InventoryEntry { report, change_seq });
         if self.tombstones > MAX_TOMBSTONES {
             self.prune_tombstones();
         }
     }
 
     fn prune_tombstones(&mut self) {
-        self.pruned_at = self.counter;
+        self.pruned_at = self.last_change_seq;
         self.tombstones = 0;
         let by_change = &mut self.by_change;
         self.entries.retain(|_, entry| {
             if entry.report.is_none() {
-                by_change.remove(&entry.changed);
+                by_change.remove(&entry.change_seq);
             }
             entry.report.is_some()
         });
     }
 
-    fn since(&self, counter: u64) -> InventoryDelta {
-        let full = counter == 0 || counter < self.pruned_at;
+    fn since(&self, cursor: u64) -> InventoryDelta {
+        let full = cursor == 0 || cursor < self.pruned_at;
         let mut delta = InventoryDelta {
-            counter: self.counter,
+            cursor: self.last_change_seq,
             full,
             ..InventoryDelta::default()
         };
@@ -229,7 +231,7 @@ impl InventoryState {
             delta.reports = reports.filter_map(|entry| entry.report.clone()).collect();
             return delta;
         }
-        for id in self.by_change.range(counter + 1..).map(|(_, id)| id) {
+        for id in self.by_change.range(cursor + 1..).map(|(_, id)| id) {
             match self.entries.get(id).and_then(|entry| entry.report.clone()) {
                 Some(report) => delta.reports.push(report),
                 None => delta.removed.push(id.clone()),

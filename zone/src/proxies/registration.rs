@@ -15,7 +15,7 @@ use torii_resource::ParsedResource;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SubmittedDataplane {
     /// Unix time in milliseconds at which the proxy was started with `--replace`, or 0.
-    pub(crate) replaces: u64,
+    pub(crate) replace_unix_ms: u64,
     /// Hash of the Dataplane. Empty if unknown.
     hash: String,
     /// Inbound ports that were marked not ready when the proxy's connection was lost.
@@ -23,7 +23,7 @@ pub(crate) struct SubmittedDataplane {
 }
 
 impl SubmittedDataplane {
-    pub(crate) fn new(resource: &ParsedResource, replaces: u64) -> Self {
+    pub(crate) fn new(resource: &ParsedResource, replace_unix_ms: u64) -> Self {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&resource.spec);
         for (key, value) in &resource.labels {
@@ -33,7 +33,7 @@ impl SubmittedDataplane {
             }
         }
         Self {
-            replaces,
+            replace_unix_ms,
             hash: hasher.finalize().to_hex().to_string(),
             unready_ports: Vec::new(),
         }
@@ -48,18 +48,18 @@ impl SubmittedDataplane {
     pub(crate) fn from_bytes(bytes: &[u8]) -> Self {
         let text = std::str::from_utf8(bytes).unwrap_or_default();
         let mut parts = text.split(' ');
-        let (Some(replaces), Some(hash)) = (parts.next(), parts.next()) else {
+        let (Some(replace_unix_ms), Some(hash)) = (parts.next(), parts.next()) else {
             return Self::default();
         };
         Self {
-            replaces: replaces.parse().unwrap_or_default(),
+            replace_unix_ms: replace_unix_ms.parse().unwrap_or_default(),
             hash: hash.to_owned(),
             unready_ports: parts.filter_map(|port| port.parse().ok()).collect(),
         }
     }
 
     pub(crate) fn to_bytes(&self) -> Bytes {
-        let mut text = format!("{} {}", self.replaces, self.hash);
+        let mut text = format!("{} {}", self.replace_unix_ms, self.hash);
         for port in &self.unready_ports {
             text.push_str(&format!(" {port}"));
         }
@@ -93,7 +93,7 @@ pub(crate) fn decide(
     }
     if !connected || new_address == stored_address {
         RegistrationAction::Write
-    } else if submitted.replaces > previous.replaces {
+    } else if submitted.replace_unix_ms > previous.replace_unix_ms {
         RegistrationAction::TakeOver
     } else {
         RegistrationAction::Conflict(format!(
@@ -123,9 +123,9 @@ pub(crate) fn spec_address(id: &ProxyId, spec: &Bytes) -> Result<String, DecodeE
 mod tests {
     use super::*;
 
-    fn submitted(hash: &str, replaces: u64) -> SubmittedDataplane {
+    fn submitted(hash: &str, replace_unix_ms: u64) -> SubmittedDataplane {
         SubmittedDataplane {
-            replaces,
+            replace_unix_ms,
             hash: hash.to_owned(),
             unready_ports: Vec::new(),
         }

@@ -20,7 +20,7 @@ pub(crate) struct ExpectedProxy {
 
 /// Builds the report of an expected proxy.
 pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
-    let reason = reason(&expected);
+    let reason = not_serving_reason(&expected);
     let status = expected.status.unwrap_or_default();
     // A snapshot that is published but not yet sent counts as pending, because it is not ACKed and
     // may fix an earlier NACK. A NACKed revision is never ACKed, so it does not count as pending.
@@ -54,7 +54,7 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
 }
 
 /// Returns why the proxy is not serving, or an empty string.
-fn reason(expected: &ExpectedProxy) -> String {
+fn not_serving_reason(expected: &ExpectedProxy) -> String {
     let Some(status) = &expected.status else {
         return "has not connected since the zone control plane started".to_owned();
     };

@@ -26,7 +26,7 @@ use crate::{cross_zone::ingress, proxies::unready, storage::replica};
 pub(crate) struct DeregistrationReconciler {
     pub(crate) disconnects: DisconnectTracker,
     pub(crate) snapshots: SnapshotCache,
-    pub(crate) reports: ProxyStatusTable,
+    pub(crate) status_table: ProxyStatusTable,
     pub(crate) engine: EngineHandle,
 }
 
@@ -46,7 +46,7 @@ impl Reconciler for DeregistrationReconciler {
         let counts =
             LazyCell::new(|| (self.disconnects.count(is_connected), self.snapshots.count()));
         for id in &expired.proxies {
-            let status = self.reports.get(id);
+            let status = self.status_table.get(id);
             let stopped = status
                 .is_some_and(|status| status.disconnect_reason == Some(DisconnectReason::Stopped));
             if !stopped && self.disconnects.extend_grace_period(id, counts.0, counts.1) {
@@ -58,7 +58,7 @@ impl Reconciler for DeregistrationReconciler {
                 continue;
             }
             if view.get(&id.key()).is_none() {
-                self.reports.remove(id);
+                self.status_table.remove(id);
             }
             if !stopped {
                 self.engine.sync_disconnected(id.clone());
@@ -97,7 +97,8 @@ fn deregister(view: &View, id: &ProxyId, stopped: bool) -> Option<Proposal> {
         }
         // Keep an operator-created ingress, but clear its services so that other zones stop routing
         // to it.
-        let clear_services = ingress::advertise(stored.filter(|_| id.is_ingress())?, &[], None)?;
+        let clear_services =
+            ingress::advertisement_change(stored.filter(|_| id.is_ingress())?, &[], None)?;
         return Some(Proposal {
             changes: vec![clear_services],
             ..Proposal::default()

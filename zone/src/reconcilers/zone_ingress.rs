@@ -11,7 +11,7 @@ use torii_resource::Kind as _;
 use torii_resource::kinds::ZoneIngress;
 use torii_store::{Proposal, ResourceChange, View};
 
-use crate::cross_zone::ingress::{AdvertisedServices, advertise};
+use crate::cross_zone::ingress::{AdvertisedServices, advertisement_change};
 use crate::cross_zone::tunnel::TunnelAdvertisement;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::storage::replica;
@@ -53,7 +53,7 @@ impl Reconciler for ZoneIngressReconciler {
             let tunnels =
                 TunnelAdvertisement::for_ingress(view, &self.zone, &self.tunnel_key, ingress);
             let services = if disconnected { &[][..] } else { &services };
-            advertise(ingress, services, tunnels.as_ref())
+            advertisement_change(ingress, services, tunnels.as_ref())
         });
         ReconcilePlan {
             proposal: Proposal {

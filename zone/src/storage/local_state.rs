@@ -121,7 +121,7 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> Result<bool, LocalStat
     });
     let complete = BTreeMap::from([(PARTIAL_RESTORE_KEY.to_owned(), None)]);
     let partial = BTreeMap::from([(PARTIAL_RESTORE_KEY.to_owned(), Some(Bytes::new()))]);
-    for mut proposal in system_change::proposals(changes.collect(), complete) {
+    for mut proposal in system_change::split_into_proposals(changes.collect(), complete) {
         if proposal.metadata.is_empty() {
             proposal.metadata.clone_from(&partial);
         }

@@ -84,9 +84,9 @@ impl HostInfo {
             ssh_port: ssh_port(),
             nameservers: name_servers().iter().map(SocketAddr::ip).collect(),
             listeners: ["/proc/net/tcp", "/proc/net/tcp6"]
-                .map(|table| parse_listeners(&read(table)))
+                .map(|table| parse_listeners(&read_or_empty(table)))
                 .concat(),
-            uses_systemd_resolved: prefers_systemd_resolved(&read("/etc/nsswitch.conf"))
+            uses_systemd_resolved: prefers_systemd_resolved(&read_or_empty("/etc/nsswitch.conf"))
                 && fs::exists("/run/systemd/resolve/io.systemd.Resolve").unwrap_or(false),
             ..Self::detect_networks()
         }
@@ -94,12 +94,16 @@ impl HostInfo {
 
     /// Inspects only the addresses and routes of the current host.
     pub fn detect_networks() -> Self {
-        let v6 = parse_local_addresses_v6(&read("/proc/net/if_inet6"));
-        let routes_v6 = parse_routes_v6(&read("/proc/net/ipv6_route"));
+        let v6 = parse_local_addresses_v6(&read_or_empty("/proc/net/if_inet6"));
+        let routes_v6 = parse_routes_v6(&read_or_empty("/proc/net/ipv6_route"));
         Self {
             ipv6: !v6.is_empty(),
-            routes: [parse_routes(&read("/proc/net/route")), routes_v6].concat(),
-            addresses: [parse_local_addresses(&read("/proc/net/fib_trie")), v6].concat(),
+            routes: [parse_routes(&read_or_empty("/proc/net/route")), routes_v6].concat(),
+            addresses: [
+                parse_local_addresses(&read_or_empty("/proc/net/fib_trie")),
+                v6,
+            ]
+            .concat(),
             ..Self::default()
         }
     }
@@ -146,8 +150,8 @@ pub fn redirected_nameservers(servers: &[SocketAddr]) -> &[SocketAddr] {
 fn parse_resolv_conf(resolv_conf: &str, index_of: impl Fn(&str) -> Option<u32>) -> Vec<SocketAddr> {
     let mut parsed: Vec<SocketAddr> = Vec::new();
     for line in resolv_conf.lines() {
-        let mut words = line.split_whitespace();
-        let (Some("nameserver"), Some(address)) = (words.next(), words.next()) else {
+        let mut fields = line.split_whitespace();
+        let (Some("nameserver"), Some(address)) = (fields.next(), fields.next()) else {
             continue;
         };
         let (address, device) = address.split_once('%').unwrap_or((address, ""));
@@ -236,7 +240,7 @@ fn parse_listeners(table: &str) -> Vec<(u32, u16)> {
     table.lines().skip(1).filter_map(listener).collect()
 }
 
-fn read(path: &str) -> String {
+fn read_or_empty(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
@@ -256,11 +260,13 @@ fn parse_local_addresses(trie: &str) -> Vec<IpAddr> {
 
 /// Parses `/proc/net/if_inet6`, whose lines start with an address as 32 hex digits.
 fn parse_local_addresses_v6(table: &str) -> Vec<IpAddr> {
-    let addresses = table.lines().filter_map(|line| address_v6(line.get(..32)?));
+    let addresses = table
+        .lines()
+        .filter_map(|line| parse_address_v6(line.get(..32)?));
     addresses.map(IpAddr::V6).collect()
 }
 
-fn address_v6(digits: &str) -> Option<Ipv6Addr> {
+fn parse_address_v6(digits: &str) -> Option<Ipv6Addr> {
     u128::from_str_radix(digits, 16).ok().map(Ipv6Addr::from)
 }
 
@@ -269,7 +275,7 @@ fn address_v6(digits: &str) -> Option<Ipv6Addr> {
 fn parse_routes_v6(table: &str) -> Vec<Route> {
     let route = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        let network = address_v6(fields.first()?)?;
+        let network = parse_address_v6(fields.first()?)?;
         let length = u8::from_str_radix(fields.get(1)?, 16).ok()?;
         Some(Route {
             network: IpNet::new(network.into(), length).ok()?,
@@ -340,7 +346,7 @@ fn ssh_port() -> Option<u16> {
         if let Some(port) = parse_ssh_port(&environment) {
             return Some(port);
         }
-        let status = read(&format!("/proc/{process}/status"));
+        let status = read_or_empty(&format!("/proc/{process}/status"));
         let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
         // The parent ID of the init process is 0.
         let parent = parent?.trim().parse::<u32>().ok();

@@ -227,13 +227,14 @@ impl RedirectConfig {
         rules.push("drop".to_owned());
         write_chain(text, "signs", &rules);
         let proxy_uid = self.proxy_uid;
-        let last = if self.ipv6 {
+        let last_control_port = if self.ipv6 {
             SHUTDOWN_PORT
         } else {
             IPV6_EXCLUDED_PROBE_PORT
         };
-        let heartbeat_rule =
-            format!("meta skuid {proxy_uid} udp dport {PRESENCE_PROBE_PORT}-{last} goto signs");
+        let heartbeat_rule = format!(
+            "meta skuid {proxy_uid} udp dport {PRESENCE_PROBE_PORT}-{last_control_port} goto signs"
+        );
         // The two ports of the range are the first four bytes after the UDP header.
         let port_probe_rule = |control_port: u16, port: u16| {
             format!(
@@ -357,10 +358,10 @@ impl RedirectConfig {
 
     /// Returns the rules that exempt the sidecar and the excluded users.
     fn uid_exemptions(&self) -> impl Iterator<Item = String> {
-        let proxy_uid = format!("meta skuid {} return", self.proxy_uid);
+        let proxy_rule = format!("meta skuid {} return", self.proxy_uid);
         let users = self.exclusions.users.iter();
         let users = users.map(|users| format!("{} return", users.nft_match()));
-        [proxy_uid].into_iter().chain(users)
+        [proxy_rule].into_iter().chain(users)
     }
 
     /// Returns the liveness condition for UDP queries, with a trailing space. Empty for

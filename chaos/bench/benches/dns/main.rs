@@ -31,7 +31,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut results = Results::default();
     if has_flag(propagation::IN_NAMESPACE_FLAG) {
         propagation::run(&mut results)?;
-        return write(&results);
+        return write_results(&results);
     }
     let only = std::env::var("TORII_BENCH_ONLY").unwrap_or_default();
     let selected = |part: &str| only.is_empty() || only == part;
@@ -41,11 +41,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     if selected("scale") {
         scale::run(&mut results)?;
     }
-    write(&results)
+    write_results(&results)
 }
 
 /// Writes the results to the workspace's target directory, regardless of the working directory.
-fn write(results: &Results) -> Result<(), Box<dyn Error>> {
+fn write_results(results: &Results) -> Result<(), Box<dyn Error>> {
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
     results.write(&target.join("names.json"))?;
     Ok(())

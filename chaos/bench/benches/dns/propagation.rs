@@ -34,7 +34,7 @@ exec \"$0\" --inside
 ";
 /// Mesh of the measured services. Cross-zone traffic requires mTLS. The gateways use a separate
 /// mesh without mTLS, because their backends have no sidecar.
-const MTLS: &str =
+const MTLS_MESH: &str =
     "type: Mesh\nname: names\nmtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}\n";
 /// Maximum time for a change to take effect.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -46,11 +46,11 @@ const ROUNDS: usize = 5;
 
 /// Re-executes this part of the benchmark in a new network namespace.
 pub(crate) fn run_in_namespace() -> Result<(), Box<dyn Error>> {
-    let program = std::env::current_exe()?;
+    let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
     command
         .args(["--net", "sh", "-c", NAMESPACE_SETUP])
-        .arg(program);
+        .arg(executable);
     if command.status().is_ok_and(|status| status.success()) {
         return Ok(());
     }
@@ -76,7 +76,7 @@ struct Fixture {
     shelf: Server,
     ingress: Server,
     client: ChildGuard,
-    west: Ipv4Addr,
+    west_address: Ipv4Addr,
 }
 
 /// A child process that is killed on drop.
@@ -99,14 +99,14 @@ impl Fixture {
             .nodes(1)
             .observer(StartupObserver::new(|step| eprintln!("{step}")));
         let playground = Playground::start(options).await?;
-        playground.apply_and_wait(MTLS).await?;
-        let [east, west] = [0, 1].map(|zone| playground.layout().zone_address(zone));
+        playground.apply_and_wait(MTLS_MESH).await?;
+        let [east, west_address] = [0, 1].map(|zone| playground.layout().zone_address(zone));
         let ingress = format!(
-            "type: ZoneIngress\nname: ingress\nnetworking: {{address: {west}, port: 10001, advertisedAddress: {west}, advertisedPort: 10001}}\n"
+            "type: ZoneIngress\nname: ingress\nnetworking: {{address: {west_address}, port: 10001, advertisedAddress: {west_address}, advertisedPort: 10001}}\n"
         );
         let ingress = playground.proxy("west", "ingress", &ingress).await?;
         let shelf = playground
-            .proxy("west", "shelf", &shelf(west, 0, None))
+            .proxy("west", "shelf", &shelf_dataplane(west_address, 0, None))
             .await?;
         // The proxy's initial token is valid only for the first service name.
         let services = 0..=last_service(env_number("TORII_BENCH_CHANGES", CHANGES));
@@ -124,13 +124,13 @@ impl Fixture {
         // a hundred services here.
         shelf.set_flag("--drain-time", "1s");
         shelf.restart().await?;
-        let client = client(&playground, &envoy, &binary, east).await?;
+        let client = start_client(&playground, &envoy, &binary, east).await?;
         Ok(Self {
             playground,
             shelf,
             ingress,
             client,
-            west,
+            west_address,
         })
     }
 
@@ -139,11 +139,12 @@ impl Fixture {
         // Exclude proxy startup from the measurement.
         wait_for_response(0).await?;
         self.measure_changes(changes, results).await?;
-        self.cross_zone(last_service(changes), results).await
+        self.measure_cross_zone(last_service(changes), results)
+            .await
     }
 
     /// Returns the PIDs of the `torii dp run` processes on the request path.
-    async fn proxies(&self) -> Vec<u32> {
+    async fn proxy_pids(&self) -> Vec<u32> {
         let client = Some(self.client.0.id());
         let proxies = [self.shelf.id().await, self.ingress.id().await, client];
         proxies.into_iter().flatten().collect()
@@ -152,7 +153,11 @@ impl Fixture {
     /// Compares cross-zone request latency with all processes running and with only the Envoys
     /// running. In the second case all Torii processes are paused and the Envoys keep their
     /// configuration.
-    async fn cross_zone(&self, name: usize, results: &mut Results) -> Result<(), Box<dyn Error>> {
+    async fn measure_cross_zone(
+        &self,
+        name: usize,
+        results: &mut Results,
+    ) -> Result<(), Box<dyn Error>> {
         let requests = env_number("TORII_BENCH_REQUESTS", 4_000);
         let address = resolve(name).ok_or("the last hostname no longer resolves")?;
         let url = format!("http://{address}/");
@@ -163,7 +168,7 @@ impl Fixture {
             // Alternate the order, because the first measurement runs on a colder host.
             for envoy_only in [round % 2 == 0, round % 2 != 0] {
                 self.set_paused(envoy_only).await?;
-                let measured = median(&probe, &url, requests).await;
+                let measured = median_latency(&probe, &url, requests).await;
                 self.set_paused(false).await?;
                 medians[usize::from(envoy_only)] = measured?;
             }
@@ -183,7 +188,7 @@ impl Fixture {
         for zone in self.playground.zones() {
             zone.control_plane.freeze(paused).await;
         }
-        for id in self.proxies().await {
+        for id in self.proxy_pids().await {
             set_paused(id, paused)?;
         }
         Ok(())
@@ -198,7 +203,11 @@ fn set_paused(proxy: u32, paused: bool) -> Result<(), Box<dyn Error>> {
 }
 
 /// Returns the median latency of sequential requests, in milliseconds.
-async fn median(probe: &HttpProbe, url: &str, requests: usize) -> Result<f64, Box<dyn Error>> {
+async fn median_latency(
+    probe: &HttpProbe,
+    url: &str,
+    requests: usize,
+) -> Result<f64, Box<dyn Error>> {
     let mut times = Vec::with_capacity(requests);
     for _ in 0..requests {
         let started = Instant::now();
@@ -214,7 +223,7 @@ async fn median(probe: &HttpProbe, url: &str, requests: usize) -> Result<f64, Bo
 
 /// Returns the Dataplane of the sidecar in west. It fronts the demo application with one or two
 /// numbered services.
-fn shelf(address: Ipv4Addr, first: usize, second: Option<usize>) -> String {
+fn shelf_dataplane(address: Ipv4Addr, first: usize, second: Option<usize>) -> String {
     let inbound = |port: usize, service: usize| {
         format!(
             "  - {{port: {port}, servicePort: 5000, serviceAddress: {address}, \
@@ -229,7 +238,7 @@ fn shelf(address: Ipv4Addr, first: usize, second: Option<usize>) -> String {
 }
 
 /// Starts the client sidecar in east, which also answers DNS queries.
-async fn client(
+async fn start_client(
     playground: &Playground,
     envoy: &std::path::Path,
     binary: &std::path::Path,

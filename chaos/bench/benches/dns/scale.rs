@@ -41,14 +41,14 @@ struct Counters {
     /// Streams that have received listeners.
     ready: AtomicUsize,
     /// EDS responses received.
-    endpoints: AtomicUsize,
-    ended: AtomicUsize,
+    eds_responses: AtomicUsize,
+    closed: AtomicUsize,
 }
 
 impl StreamObserver for Counters {
     fn on_ack(&self, response: &PartialResponse) {
         if response.resource_type() == Some(TypeUrl::Endpoint) {
-            self.endpoints.fetch_add(1, Ordering::Relaxed);
+            self.eds_responses.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -57,7 +57,7 @@ impl StreamObserver for Counters {
     }
 
     fn on_closed(&self) {
-        self.ended.fetch_add(1, Ordering::Relaxed);
+        self.closed.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -81,12 +81,12 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     options.net = Some(NET);
     options.apps = false;
     let playground = Playground::start(options).await?;
-    let zone = playground.zone(ZONE)?.control_plane.id().await;
-    let zone = zone.ok_or("zone control plane is not running")?;
+    let zone_pid = playground.zone(ZONE)?.control_plane.id().await;
+    let zone_pid = zone_pid.ok_or("zone control plane is not running")?;
 
-    let all = (0..names).map(|service| instance(service, 0));
-    let all: Vec<String> = all.chain((0..proxies).map(proxy)).collect();
-    for batch in all.chunks(BATCH_SIZE) {
+    let documents = (0..names).map(|service| instance_dataplane(service, 0));
+    let documents: Vec<String> = documents.chain((0..proxies).map(proxy_dataplane)).collect();
+    for batch in documents.chunks(BATCH_SIZE) {
         let client = playground.zone_client(ZONE)?;
         client
             .apply(batch.join("---\n"), |n, _| n.to_string())
@@ -96,7 +96,7 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     tokio::time::sleep(SETTLE_TIME).await;
     println!(
         "{names} hostnames, no proxies: {:.1} MiB",
-        resident_mib(zone)?
+        resident_mib(zone_pid)?
     );
 
     let claims =
@@ -108,27 +108,28 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
             .client()?
             .issue_token("dataplane", &claims)
             .await?,
-        per_connection: 1,
-        metadata: metadata(),
+        streams_per_connection: 1,
+        metadata: node_metadata(),
         route_config: None,
     };
     let counters = Arc::<Counters>::default();
     let ids = (0..proxies).map(|proxy| format!("client-{proxy}"));
-    let streams = client::open(&target, ids.collect(), &counters).await?;
+    let streams = client::open_streams(&target, ids.collect(), &counters).await?;
     wait_until("all proxies have listeners", TIMEOUT, || async {
         let ready = counters.ready.load(Ordering::Relaxed);
-        let ended = counters.ended.load(Ordering::Relaxed);
-        let all = ready >= proxies;
-        all.then_some(())
-            .ok_or_else(|| format!("{ready} of {proxies} ready, {ended} closed"))
+        let closed = counters.closed.load(Ordering::Relaxed);
+        let all_ready = ready >= proxies;
+        all_ready
+            .then_some(())
+            .ok_or_else(|| format!("{ready} of {proxies} ready, {closed} closed"))
     })
     .await?;
     tokio::time::sleep(SETTLE_TIME).await;
-    results.add("names_zone_mib", resident_mib(zone)?);
+    results.add("names_zone_mib", resident_mib(zone_pid)?);
     // Keepalives on a thousand connections use CPU even when nothing changes.
-    let before = cpu_seconds(zone)?;
+    let before = cpu_seconds(zone_pid)?;
     tokio::time::sleep(SETTLE_TIME).await;
-    let idle = (cpu_seconds(zone)? - before) / SETTLE_TIME.as_secs_f64();
+    let idle = (cpu_seconds(zone_pid)? - before) / SETTLE_TIME.as_secs_f64();
     results.add("names_zone_idle_cpu_ms_per_s", idle * 1000.0);
 
     // Changing a service that no proxy reaches measures the cost of the write alone.
@@ -141,15 +142,15 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
         if first == names {
             continue;
         }
-        let all = if notified > 0 {
+        let service_count = if notified > 0 {
             reached
         } else {
             names - reached
         };
-        let services = (0..CHANGES).map(|change| first + change % all);
-        let (before, started) = (cpu_seconds(zone)?, Instant::now());
-        change(&playground, &counters, services, notified).await?;
-        let cpu = cpu_seconds(zone)? - before - idle * started.elapsed().as_secs_f64();
+        let services = (0..CHANGES).map(|change| first + change % service_count);
+        let (before, started) = (cpu_seconds(zone_pid)?, Instant::now());
+        add_instances(&playground, &counters, services, notified).await?;
+        let cpu = cpu_seconds(zone_pid)? - before - idle * started.elapsed().as_secs_f64();
         results.add(key, cpu * 1000.0 / CHANGES as f64);
     }
     drop(streams);
@@ -159,7 +160,7 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
 
 /// Adds an instance to each service in turn, and waits for `proxies` proxies to receive each
 /// update.
-async fn change(
+async fn add_instances(
     playground: &Playground,
     counters: &Counters,
     services: impl Iterator<Item = usize>,
@@ -167,12 +168,14 @@ async fn change(
 ) -> Result<(), Box<dyn Error>> {
     let client = playground.zone_client(ZONE)?;
     for (change, service) in services.enumerate() {
-        let before = counters.endpoints.load(Ordering::Relaxed);
+        let before = counters.eds_responses.load(Ordering::Relaxed);
         client
-            .apply(instance(service, change + 1), |n, _| n.to_string())
+            .apply(instance_dataplane(service, change + 1), |n, _| {
+                n.to_string()
+            })
             .await?;
         let started = Instant::now();
-        while counters.endpoints.load(Ordering::Relaxed) < before + proxies {
+        while counters.eds_responses.load(Ordering::Relaxed) < before + proxies {
             if started.elapsed() > TIMEOUT {
                 return Err("timed out waiting for a service change to reach its proxies".into());
             }
@@ -203,7 +206,7 @@ async fn wait_for_vips(playground: &Playground, names: usize) -> Result<(), Box<
 }
 
 /// Returns the Dataplane of one service instance.
-fn instance(service: usize, number: usize) -> String {
+fn instance_dataplane(service: usize, number: usize) -> String {
     let port = 1000 + number;
     format!(
         "type: Dataplane\nmesh: default\nname: svc-{service}-{number}\nnetworking: {{address: 127.0.1.1, inbound: [{{port: {port}, tags: \
@@ -212,7 +215,7 @@ fn instance(service: usize, number: usize) -> String {
 }
 
 /// Returns the Dataplane of a sidecar with transparent proxying.
-fn proxy(index: usize) -> String {
+fn proxy_dataplane(index: usize) -> String {
     let first = index / GROUP_SIZE * SERVICES_PER_GROUP;
     let reached: Vec<String> = (first..first + SERVICES_PER_GROUP)
         .map(|n| format!("svc-{n}"))
@@ -226,7 +229,7 @@ fn proxy(index: usize) -> String {
 }
 
 /// Returns the node metadata of a `torii dp run` with the embedded DNS server.
-fn metadata() -> Struct {
+fn node_metadata() -> Struct {
     let value = |kind| Value { kind: Some(kind) };
     let text = |text: &str| value(Kind::StringValue(text.to_owned()));
     let features = ListValue {

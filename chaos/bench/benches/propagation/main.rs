@@ -81,7 +81,7 @@ fn run_single(
         report.add_unexpected("backend", &backend);
         report.add_unexpected("floor", &baseline);
     }
-    report.add_idle(&usage::idle(bench, IDLE_PERIOD)?);
+    report.add_idle(&usage::measure_idle(bench, IDLE_PERIOD)?);
     Ok(())
 }
 

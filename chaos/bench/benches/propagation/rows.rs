@@ -13,7 +13,7 @@ use crate::setup::{self, BASELINE_ADDRESS, Bench, SERVICES};
 use torii_bench::envoy::Envoy;
 use torii_bench::envoy_baseline::BaselineServer;
 use torii_bench::prepared;
-use torii_bench::probe::{Probe, ProbeResponse};
+use torii_bench::probe::{BenchResponse, Probe};
 
 const HOST: &str = "foo.example.com";
 /// Maximum time for a change to reach a gateway.
@@ -40,19 +40,19 @@ pub(crate) struct Row {
     /// Number of responses that were neither the old nor the new one.
     pub(crate) unexpected: u64,
     /// The last unexpected response.
-    pub(crate) last_unexpected: Option<ProbeResponse>,
+    pub(crate) last_unexpected: Option<BenchResponse>,
 }
 
 /// State of the measured route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct State {
+struct RouteState {
     header: usize,
     service: usize,
 }
 
-impl State {
-    fn response(self) -> ProbeResponse {
-        ProbeResponse::ok(
+impl RouteState {
+    fn response(self) -> BenchResponse {
+        BenchResponse::ok(
             &self.header.to_string(),
             SERVICES.get(self.service).copied().unwrap_or_default(),
         )
@@ -86,19 +86,19 @@ fn delay(index: usize) -> Duration {
 
 /// Applies sequential changes at the global control plane and observes them at the gateways of both
 /// zones.
-pub(crate) struct Changes<'a> {
+pub(crate) struct ChangeSeries<'a> {
     bench: &'a Bench<'a>,
     client: RestClient,
     change: Change,
-    state: State,
+    state: RouteState,
     probes: Vec<Probe>,
     row: Row,
 }
 
-impl<'a> Changes<'a> {
+impl<'a> ChangeSeries<'a> {
     /// Applies the initial state and waits until it is served.
     pub(crate) fn start(bench: &'a Bench<'a>, change: Change) -> Result<Self, Box<dyn Error>> {
-        let state = State {
+        let state = RouteState {
             header: 0,
             service: 0,
         };
@@ -118,7 +118,7 @@ impl<'a> Changes<'a> {
     }
 
     /// Applies one change and waits until every gateway serves it.
-    pub(crate) fn next(&mut self) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn apply_next(&mut self) -> Result<(), Box<dyn Error>> {
         let next = self.state.after(self.change);
         for probe in &self.probes {
             probe.expect(self.state.response(), next.response());
@@ -152,10 +152,10 @@ impl<'a> Changes<'a> {
 
 /// Measures `count` changes.
 pub(crate) fn run(bench: &Bench<'_>, change: Change, count: usize) -> Result<Row, Box<dyn Error>> {
-    let mut changes = Changes::start(bench, change)?;
+    let mut changes = ChangeSeries::start(bench, change)?;
     for index in 0..count {
         std::thread::sleep(delay(index));
-        changes.next()?;
+        changes.apply_next()?;
     }
     Ok(changes.finish())
 }
@@ -166,17 +166,17 @@ pub(crate) fn run_interleaved(
     change: Change,
     count: usize,
 ) -> Result<[Row; 2], Box<dyn Error>> {
-    let mut first = Changes::start(benches[0], change)?;
-    let mut second = Changes::start(benches[1], change)?;
+    let mut first = ChangeSeries::start(benches[0], change)?;
+    let mut second = ChangeSeries::start(benches[1], change)?;
     for index in 0..count {
         std::thread::sleep(delay(index));
         // Alternate the order, so that neither deployment always has the longer idle time.
         if index % 2 == 0 {
-            first.next()?;
-            second.next()?;
+            first.apply_next()?;
+            second.apply_next()?;
         } else {
-            second.next()?;
-            first.next()?;
+            second.apply_next()?;
+            first.apply_next()?;
         }
     }
     Ok([first.finish(), second.finish()])
@@ -200,8 +200,8 @@ pub(crate) fn run_baseline(
     other_routes: usize,
     count: usize,
 ) -> Result<Row, Box<dyn Error>> {
-    let states = [0, 1].map(|service| State { header: 0, service });
-    let snapshots = states.map(|state| prepare(state, other_routes));
+    let states = [0, 1].map(|service| RouteState { header: 0, service });
+    let snapshots = states.map(|state| render_snapshot(state, other_routes));
     let [first, second] = snapshots;
     let prepared = [Arc::new(first?), Arc::new(second?)];
     // Use a separate port per run, because the previous run's server may still be listening.
@@ -213,7 +213,7 @@ pub(crate) fn run_baseline(
     let _envoy = Envoy::start(&bench.envoy, server)?;
     let probe = Probe::start(SocketAddr::from((BASELINE_ADDRESS, 8080)), HOST);
     // Exclude Envoy's startup from the measurement.
-    probe.expect(ProbeResponse::ok("", ""), states[0].response());
+    probe.expect(BenchResponse::ok("", ""), states[0].response());
     probe
         .wait(CHANGE_TIMEOUT)
         .ok_or("timed out after 20s waiting for the baseline Envoy to respond")?;
@@ -242,7 +242,7 @@ pub(crate) fn run_baseline(
 }
 
 /// Renders the baseline gateway's configuration with the same renderers that zones use.
-fn prepare(state: State, other_routes: usize) -> Result<XdsSnapshot, Box<dyn Error>> {
+fn render_snapshot(state: RouteState, other_routes: usize) -> Result<XdsSnapshot, Box<dyn Error>> {
     let mut documents = vec![
         "type: Mesh\nname: default\n".to_owned(),
         torii_local::gateway(),

@@ -17,17 +17,20 @@ pub(crate) struct IdleUsage {
 }
 
 /// Samples the control planes for `time` and reports the highest usage in each role.
-pub(crate) fn idle(bench: &Bench<'_>, time: Duration) -> Result<IdleUsage, Box<dyn Error>> {
+pub(crate) fn measure_idle(
+    bench: &Bench<'_>,
+    period: Duration,
+) -> Result<IdleUsage, Box<dyn Error>> {
     let (globals, zones) = bench.process_ids()?;
     let before = |ids: &[u32]| -> Result<Vec<f64>, Box<dyn Error>> {
         ids.iter().map(|id| cpu_seconds(*id)).collect()
     };
     let (global_before, zone_before) = (before(&globals)?, before(&zones)?);
-    std::thread::sleep(time);
+    std::thread::sleep(period);
     let percent = |ids: &[u32], before: &[f64]| -> Result<f64, Box<dyn Error>> {
         let mut worst: f64 = 0.0;
         for (id, before) in ids.iter().zip(before) {
-            worst = worst.max((cpu_seconds(*id)? - before) / time.as_secs_f64() * 100.0);
+            worst = worst.max((cpu_seconds(*id)? - before) / period.as_secs_f64() * 100.0);
         }
         Ok(worst)
     };

@@ -9,8 +9,6 @@
 //! `cargo bench -p torii-bench --bench security`. `TORII_BENCH_CHANGES` sets the number of changes
 //! per phase (default 200).
 
-#![expect(clippy::unwrap_used, reason = "benchmark code")]
-
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::SocketAddr;
@@ -25,7 +23,7 @@ use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 use torii_local::{Playground, PlaygroundOptions, StartupObserver, route_with_header};
 
-use torii_bench::probe::{Probe, ProbeResponse};
+use torii_bench::probe::{BenchResponse, Probe};
 use torii_system_tests::attacks::flood::ForgedTokenClient;
 use torii_system_tests::attacks::{HeldConnections, idle};
 use torii_system_tests::targets::Targets;
@@ -63,18 +61,18 @@ fn main() -> Result<(), Box<dyn Error>> {
     let quiet = measure(&runtime, &playground, changes, changes)?;
     let before = usage(&runtime, &playground)?;
     let attackers = Attackers::start(&runtime, &playground);
-    let hostile = measure(&runtime, &playground, 2 * changes, changes)?;
+    let under_attack = measure(&runtime, &playground, 2 * changes, changes)?;
     let after = usage(&runtime, &playground)?;
-    let (changed, grown) = (growth(&start, &before), growth(&before, &after));
-    let net_growth = grown.iter().zip(&changed);
-    let net_growth = net_growth.map(|(all, changed)| all - changed.max(0.0));
+    let (quiet_growth, attack_growth) = (growth(&start, &before), growth(&before, &after));
+    let net_growth = attack_growth.iter().zip(&quiet_growth);
+    let net_growth = net_growth.map(|(all, quiet_growth)| all - quiet_growth.max(0.0));
 
     let mut results = BTreeMap::from([
         ("rss_growth_mib", net_growth.fold(0.0, f64::max)),
-        ("rss_growth_with_changes_mib", largest(&grown)),
-        ("rss_growth_quiet_mib", largest(&changed)),
-        ("quiet_cpu_s", cpu(&start, &before)),
-        ("hostile_cpu_s", cpu(&before, &after)),
+        ("rss_growth_with_changes_mib", largest(&attack_growth)),
+        ("rss_growth_quiet_mib", largest(&quiet_growth)),
+        ("quiet_cpu_s", cpu_seconds_used(&start, &before)),
+        ("hostile_cpu_s", cpu_seconds_used(&before, &after)),
         ("connections", attackers.open.load(Ordering::Relaxed) as f64),
         (
             "refused_calls",
@@ -86,8 +84,15 @@ fn main() -> Result<(), Box<dyn Error>> {
         (["quiet_p50_ms", "hostile_p50_ms", "ratio_p50"], 0.5),
         (["quiet_p99_ms", "hostile_p99_ms", "ratio_p99"], 0.99),
     ] {
-        let (quiet, hostile) = (quantile(&quiet, fraction), quantile(&hostile, fraction));
-        results.extend(names.into_iter().zip([quiet, hostile, hostile / quiet]));
+        let (quiet, under_attack) = (
+            quantile(&quiet, fraction),
+            quantile(&under_attack, fraction),
+        );
+        results.extend(
+            names
+                .into_iter()
+                .zip([quiet, under_attack, under_attack / quiet]),
+        );
     }
     attackers.stop();
     runtime.block_on(playground.stop());
@@ -127,7 +132,7 @@ fn measure(
     count: usize,
 ) -> Result<Vec<f64>, Box<dyn Error>> {
     let client = playground.client()?;
-    let state = |number: usize| ProbeResponse::ok(&number.to_string(), ZONE);
+    let state = |number: usize| BenchResponse::ok(&number.to_string(), ZONE);
     let document = |number: usize| route_with_header("x-torii-change", &number.to_string());
     runtime.block_on(playground.apply_and_wait(&document(first)))?;
     let probe = Probe::start(
@@ -189,7 +194,7 @@ fn largest(values: &[f64]) -> f64 {
 }
 
 /// Returns the CPU time used by all processes together, in seconds.
-fn cpu(old: &[Usage], new: &[Usage]) -> f64 {
+fn cpu_seconds_used(old: &[Usage], new: &[Usage]) -> f64 {
     let pairs = old.iter().zip(new);
     pairs.map(|(old, new)| new.cpu - old.cpu).sum()
 }
@@ -207,17 +212,17 @@ impl Attackers {
         let (open, rejected) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
         let mut connections = IdleConnections::default();
         let targets = Targets::new(playground);
-        let mut present = 0;
+        let mut open_count = 0;
         runtime.block_on(async {
-            while present < CONNECTIONS {
+            while open_count < CONNECTIONS {
                 connections
                     .0
-                    .push(idle::run(&targets, [&targets.kds, &targets.proxies], BATCH_SIZE).await);
+                    .push(idle::run(&targets, [&targets.kds, &targets.xds], BATCH_SIZE).await);
                 let now = connections.count_open();
-                if now <= present {
+                if now <= open_count {
                     break;
                 }
-                present = now;
+                open_count = now;
             }
         });
         let tasks = [
@@ -228,7 +233,7 @@ impl Attackers {
             )),
             runtime.spawn(send_rejected_calls(targets, Arc::clone(&rejected))),
         ];
-        open.store(present, Ordering::Relaxed);
+        open.store(open_count, Ordering::Relaxed);
         Self {
             open,
             rejected,
@@ -269,13 +274,13 @@ async fn maintain_connections(
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticker.tick().await;
-        let present = connections.count_open();
-        open.store(present, Ordering::Relaxed);
-        let missing = CONNECTIONS.saturating_sub(present);
+        let open_count = connections.count_open();
+        open.store(open_count, Ordering::Relaxed);
+        let missing = CONNECTIONS.saturating_sub(open_count);
         connections.0.push(
             idle::run(
                 &targets,
-                [&targets.kds, &targets.proxies],
+                [&targets.kds, &targets.xds],
                 BATCH_SIZE.min(missing),
             )
             .await,

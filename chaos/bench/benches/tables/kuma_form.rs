@@ -26,7 +26,7 @@ pub(crate) fn convert(snapshot: &XdsSnapshot) -> Result<XdsSnapshot, Box<dyn Err
     for resource in snapshot.of_type(TypeUrl::Route) {
         let mut table = RouteConfiguration::decode(&*resource.body)?;
         let headers = std::mem::take(&mut table.request_headers_to_add);
-        let (tags, others): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_tags);
+        let (tags, others): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_tags_header);
         table.request_headers_to_add = others;
         table.most_specific_header_mutations_wins = false;
         for host in &mut table.virtual_hosts {
@@ -44,7 +44,7 @@ pub(crate) fn convert(snapshot: &XdsSnapshot) -> Result<XdsSnapshot, Box<dyn Err
     Ok(converted)
 }
 
-fn is_tags(option: &HeaderValueOption) -> bool {
+fn is_tags_header(option: &HeaderValueOption) -> bool {
     option
         .header
         .as_ref()

@@ -26,7 +26,7 @@ use torii_render::{ScopedListeners, ScopedRouteTables, XdsSnapshot};
 
 use torii_bench::envoy::Envoy;
 use torii_bench::envoy_baseline::BaselineServer;
-use torii_bench::probe::{Probe, ProbeResponse};
+use torii_bench::probe::{BenchResponse, Probe};
 use torii_testing::proc_stats;
 
 /// Address of the xDS server, Envoy and the backend, chosen so as not to conflict with a running
@@ -45,7 +45,7 @@ struct Row {
     /// Envoy's mean CPU time per change until the first changed response, in seconds.
     cpu: f64,
     rss_mib: f64,
-    kib: usize,
+    changed_kib: usize,
     unexpected: u64,
 }
 
@@ -74,24 +74,33 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut results = BTreeMap::new();
     let mut unexpected = 0;
     for (port, hosts, routes, name) in [(5781, 1, 500, "500"), (5783, 500, 10, "5000")] {
-        let tables = [0, 1].map(|change| scenario::render(ADDRESS, hosts, routes, change));
-        let [first, second] = tables;
-        let ours = [first?, second?];
-        let [first, second] = &ours;
-        let theirs = [kuma_form::convert(first)?, kuma_form::convert(second)?];
+        let snapshots = [0, 1].map(|change| scenario::render(ADDRESS, hosts, routes, change));
+        let [first, second] = snapshots;
+        let torii_snapshots = [first?, second?];
+        let [first, second] = &torii_snapshots;
+        let kuma_snapshots = [kuma_form::convert(first)?, kuma_form::convert(second)?];
         let (mut scoped_tables, mut listeners) =
             (ScopedRouteTables::default(), ScopedListeners::default());
-        let ours = ours.map(|snapshot| scoped_tables.convert(&snapshot, &mut listeners));
+        let torii_snapshots =
+            torii_snapshots.map(|snapshot| scoped_tables.convert(&snapshot, &mut listeners));
         let mut rows = Vec::new();
-        for (port, form, tables) in [(port, "kuma", theirs), (port + 1, "torii", ours)] {
+        for (port, form, snapshots) in [
+            (port, "kuma", kuma_snapshots),
+            (port + 1, "torii", torii_snapshots),
+        ] {
             let server = SocketAddr::from((ADDRESS, port));
-            let tables = tables.map(Arc::new);
-            let baseline = runtime.block_on(BaselineServer::start(server, tables[0].clone()))?;
-            let row = measure(&Envoy::start(&envoy, server)?, &baseline, &tables, changes)?;
+            let snapshots = snapshots.map(Arc::new);
+            let baseline = runtime.block_on(BaselineServer::start(server, snapshots[0].clone()))?;
+            let row = measure(
+                &Envoy::start(&envoy, server)?,
+                &baseline,
+                &snapshots,
+                changes,
+            )?;
             println!(
                 "{hosts:>5} {:>6}  {form:<6} {:>6} {:>8.1} {:>21.1} {:>4.0}",
                 hosts * routes,
-                row.kib,
+                row.changed_kib,
                 row.latency.as_secs_f64() * 1000.0,
                 row.cpu * 1000.0,
                 row.rss_mib
@@ -99,15 +108,18 @@ fn main() -> Result<(), Box<dyn Error>> {
             unexpected += row.unexpected;
             rows.push(row);
         }
-        let [before, now] = &rows[..] else {
+        let [kuma_row, torii_row] = &rows[..] else {
             continue;
         };
-        let latency = now.latency.as_secs_f64() / before.latency.as_secs_f64();
+        let latency = torii_row.latency.as_secs_f64() / kuma_row.latency.as_secs_f64();
         results.insert(format!("header_{name}_ratio"), latency);
-        results.insert(format!("envoy_cpu_{name}_ratio"), now.cpu / before.cpu);
+        results.insert(
+            format!("envoy_cpu_{name}_ratio"),
+            torii_row.cpu / kuma_row.cpu,
+        );
         results.insert(
             format!("rss_gateway_{name}_ratio"),
-            now.rss_mib / before.rss_mib,
+            torii_row.rss_mib / kuma_row.rss_mib,
         );
     }
     let _ = app.kill();
@@ -133,13 +145,13 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn measure(
     envoy: &Envoy,
     baseline: &BaselineServer,
-    tables: &[Arc<XdsSnapshot>; 2],
+    snapshots: &[Arc<XdsSnapshot>; 2],
     changes: usize,
 ) -> Result<Row, Box<dyn Error>> {
-    let response = |change: usize| ProbeResponse::ok(&change.to_string(), scenario::SERVICE);
+    let response = |change: usize| BenchResponse::ok(&change.to_string(), scenario::SERVICE);
     let probe = Probe::start(SocketAddr::from((ADDRESS, 8080)), &scenario::host(0));
     // Exclude Envoy's startup from the measurement.
-    probe.expect(ProbeResponse::ok("", ""), response(0));
+    probe.expect(BenchResponse::ok("", ""), response(0));
     probe
         .wait(CHANGE_TIMEOUT)
         .ok_or("timed out after 60s waiting for Envoy to respond")?;
@@ -151,7 +163,7 @@ fn measure(
         let (old, new) = (change % 2, (change + 1) % 2);
         probe.expect(response(old), response(new));
         let (started, before) = (Instant::now(), proc_stats::cpu_seconds(envoy.child.id())?);
-        baseline.push(tables[new].clone());
+        baseline.push(snapshots[new].clone());
         let observed_at = probe
             .wait(CHANGE_TIMEOUT)
             .ok_or("timed out after 60s waiting for a change")?;
@@ -169,7 +181,7 @@ fn measure(
         latency: latencies[changes / 2],
         cpu,
         rss_mib: proc_stats::resident_mib(envoy.child.id())?,
-        kib: scenario::changed_bytes(&tables[0], &tables[1]) / 1024,
+        changed_kib: scenario::changed_bytes(&snapshots[0], &snapshots[1]) / 1024,
         unexpected,
     })
 }

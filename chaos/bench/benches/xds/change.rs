@@ -34,7 +34,7 @@ use torii_bench::results::{Results, millis, quantile};
 const ROUTES: usize = 5000;
 const SERVICES: usize = 500;
 const ROUNDS: usize = 101;
-const PATH: &str =
+const DELTA_ADS_PATH: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
 /// Timeout for each response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -75,7 +75,7 @@ impl Zone {
     fn publish(&mut self) -> Result<(), Box<dyn Error>> {
         let view = self
             .index
-            .view(&scenario::id())
+            .view(&scenario::gateway_id())
             .ok_or("gateway not found")?;
         let shared = self.group.render(&view.group);
         let rendered = self.proxy.render(&shared, &PerProxyInput::new(view.proxy));
@@ -87,7 +87,7 @@ impl Zone {
         Ok(())
     }
 
-    fn change(&mut self, route: &Arc<Resource>) -> Result<(), Box<dyn Error>> {
+    fn apply_route(&mut self, route: &Arc<Resource>) -> Result<(), Box<dyn Error>> {
         self.index.apply([(route.key.clone(), Some(route.clone()))]);
         self.publish()
     }
@@ -112,7 +112,7 @@ impl Stream {
         );
         let (requests, receiver) = mpsc::channel(16);
         let frames = ReceiverStream::new(receiver).map(|bytes| Ok::<_, Status>(Frame::data(bytes)));
-        let request = http::Request::post(PATH)
+        let request = http::Request::post(DELTA_ADS_PATH)
             .header("content-type", "application/grpc")
             .body(tonic::body::Body::new(StreamBody::new(frames)))?;
         let response = ads.into_service().oneshot(request).await?;
@@ -134,19 +134,19 @@ impl Stream {
 
     /// Returns the next encoded message and the time at which its last byte arrived.
     async fn next(&mut self) -> Result<(Bytes, Instant), Box<dyn Error>> {
-        let mut at = Instant::now();
+        let mut received_at = Instant::now();
         loop {
             if let Some(mut head) = self.buffer.get(..5) {
                 head.advance(1);
                 let length = usize::try_from(head.get_u32())?;
                 if self.buffer.len() >= 5 + length {
                     let message = self.buffer.split_to(5 + length).split_off(5).freeze();
-                    return Ok((message, at));
+                    return Ok((message, received_at));
                 }
             }
             let frame = tokio::time::timeout(RESPONSE_TIMEOUT, self.body.frame()).await?;
             let frame = frame.ok_or("stream closed")??;
-            at = Instant::now();
+            received_at = Instant::now();
             if let Ok(data) = frame.into_data() {
                 self.buffer.extend_from_slice(&data);
             }
@@ -157,7 +157,7 @@ impl Stream {
     async fn receive_and_ack(
         &mut self,
     ) -> Result<(DeltaDiscoveryResponse, usize, Instant), Box<dyn Error>> {
-        let (bytes, at) = self.next().await?;
+        let (bytes, received_at) = self.next().await?;
         let size = bytes.len();
         let message = DeltaDiscoveryResponse::decode(bytes)?;
         self.send(&DeltaDiscoveryRequest {
@@ -166,7 +166,7 @@ impl Stream {
             ..DeltaDiscoveryRequest::default()
         })
         .await?;
-        Ok((message, size, at))
+        Ok((message, size, received_at))
     }
 
     async fn subscribe(&self, type_url: TypeUrl, names: Vec<String>) -> Result<(), Box<dyn Error>> {
@@ -195,11 +195,11 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     let documents = scenario::documents(ROUTES, SERVICES);
     let resources: Result<Vec<_>, _> = documents
         .iter()
-        .map(|document| scenario::stored(document))
+        .map(|document| scenario::parse_resource(document))
         .collect();
     let (sender, desired) = watch::channel(None);
     let mut zone = Zone {
-        index: scenario::index(&resources?),
+        index: scenario::build_index(&resources?),
         group: GroupRenderer::default(),
         proxy: PerProxyRenderer::default(),
         desired: sender,
@@ -227,16 +227,16 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     }
 
     let variants = [
-        scenario::stored(&scenario::route(ROUTES / 2, SERVICES, "new"))?,
-        scenario::stored(&scenario::route(ROUTES / 2, SERVICES, "old"))?,
+        scenario::parse_resource(&scenario::route(ROUTES / 2, SERVICES, "new"))?,
+        scenario::parse_resource(&scenario::route(ROUTES / 2, SERVICES, "old"))?,
     ];
     let (mut render_times, mut times, mut size) = (Vec::new(), Vec::new(), 0);
     for round in 0..ROUNDS {
         let started = Instant::now();
-        zone.change(&variants[round % 2])?;
+        zone.apply_route(&variants[round % 2])?;
         render_times.push(millis(started.elapsed()));
-        let (message, bytes, at) = stream.receive_and_ack().await?;
-        times.push(millis(at.saturating_duration_since(started)));
+        let (message, bytes, received_at) = stream.receive_and_ack().await?;
+        times.push(millis(received_at.saturating_duration_since(started)));
         if message.type_url != TypeUrl::Route.as_str() || message.resources.len() != 1 {
             return Err(format!(
                 "expected one route configuration, got {} resources of type {}",

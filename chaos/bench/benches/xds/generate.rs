@@ -5,7 +5,7 @@ use std::error::Error;
 
 use torii_render::render_gateway;
 
-use crate::rounds::{cpu_millis, rounds};
+use crate::rounds::{cpu_millis, time_rounds};
 use crate::scenario;
 use torii_bench::results::{Results, quantile};
 
@@ -19,15 +19,15 @@ pub(crate) fn run(results: &mut Results) -> Result<(), Box<dyn Error>> {
         let documents = scenario::documents(ROUTES, services);
         let resources: Result<Vec<_>, _> = documents
             .iter()
-            .map(|document| scenario::stored(document))
+            .map(|document| scenario::parse_resource(document))
             .collect();
         let resources = resources?;
         let mut errors = 0;
         let before = cpu_millis();
-        let times = rounds(ROUNDS, |_| {
-            let index = scenario::index(&resources);
+        let times = time_rounds(ROUNDS, |_| {
+            let index = scenario::build_index(&resources);
             let rendered = index
-                .view(&scenario::id())
+                .view(&scenario::gateway_id())
                 .map(|view| render_gateway(&view));
             errors += rendered.map_or(1, |rendered| rendered.errors.len());
         });

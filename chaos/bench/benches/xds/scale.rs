@@ -35,10 +35,10 @@ const MEMORY_STREAMS: usize = 1000;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The deployment under test.
-struct Scale {
+struct Fixture {
     playground: Playground,
-    zone: u32,
-    global: u32,
+    zone_pid: u32,
+    global_pid: u32,
     address: Ipv4Addr,
     counters: Arc<Counters>,
 }
@@ -59,16 +59,16 @@ fn env_number(variable: &str, default: usize) -> usize {
 
 async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     let streams = env_number("TORII_BENCH_STREAMS", 10_000);
-    let per_connection = env_number("TORII_BENCH_PER_CONNECTION", 20);
-    let scale = Scale::start(streams + MEMORY_STREAMS).await?;
-    let mut target = scale.target(1).await?;
+    let streams_per_connection = env_number("TORII_BENCH_PER_CONNECTION", 20);
+    let fixture = Fixture::start(streams + MEMORY_STREAMS).await?;
+    let mut target = fixture.target(1).await?;
 
-    let idle = resident_mib(scale.zone)?;
+    let idle = resident_mib(fixture.zone_pid)?;
     let names: Vec<String> = (0..MEMORY_STREAMS).map(|n| format!("gw-{n}")).collect();
-    let measured = client::open(&target, names, &scale.counters).await?;
-    scale.wait_for_routes(MEMORY_STREAMS).await?;
-    scale.wait_for_acks(MEMORY_STREAMS as f64).await?;
-    let full = resident_mib(scale.zone)?;
+    let measured = client::open_streams(&target, names, &fixture.counters).await?;
+    fixture.wait_for_routes(MEMORY_STREAMS).await?;
+    fixture.wait_for_acks(MEMORY_STREAMS as f64).await?;
+    let full = resident_mib(fixture.zone_pid)?;
     println!(
         "zone memory: {idle:.1} MiB without streams, {full:.1} MiB with {MEMORY_STREAMS} streams on separate connections"
     );
@@ -78,25 +78,25 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     );
     drop(measured);
 
-    target.per_connection = per_connection;
-    scale.counters.reset();
-    let before = resident_mib(scale.zone)?;
+    target.streams_per_connection = streams_per_connection;
+    fixture.counters.reset();
+    let before = resident_mib(fixture.zone_pid)?;
     let names: Vec<String> = (MEMORY_STREAMS..MEMORY_STREAMS + streams)
         .map(|n| format!("gw-{n}"))
         .collect();
     let started = Instant::now();
-    let _streams = client::open(&target, names, &scale.counters).await?;
-    scale.wait_for_routes(streams).await?;
+    let _streams = client::open_streams(&target, names, &fixture.counters).await?;
+    fixture.wait_for_routes(streams).await?;
     println!(
         "{streams} streams on {} connections synced in {:.1} s; zone memory grew by {:.1} MiB",
-        streams.div_ceil(per_connection),
+        streams.div_ceil(streams_per_connection),
         started.elapsed().as_secs_f64(),
-        resident_mib(scale.zone)? - before
+        resident_mib(fixture.zone_pid)? - before
     );
-    scale.fan_out(streams, results).await
+    fixture.measure_fan_out(streams, results).await
 }
 
-impl Scale {
+impl Fixture {
     async fn start(gateways: usize) -> Result<Self, Box<dyn Error>> {
         let binary = torii_testing::torii_binary();
         let mut options = PlaygroundOptions::new(&binary)
@@ -107,8 +107,8 @@ impl Scale {
         options.apps = false;
         let playground = Playground::start(options).await?;
         let missing = || "control plane is not running";
-        let global = playground.global(0)?.id().await.ok_or_else(missing)?;
-        let zone = playground
+        let global_pid = playground.global(0)?.id().await.ok_or_else(missing)?;
+        let zone_pid = playground
             .zone(ZONE)?
             .control_plane
             .id()
@@ -132,13 +132,13 @@ impl Scale {
         Ok(Self {
             address: playground.layout().zone_address(0),
             playground,
-            zone,
-            global,
+            zone_pid,
+            global_pid,
             counters: Arc::default(),
         })
     }
 
-    async fn target(&self, per_connection: usize) -> Result<Target, Box<dyn Error>> {
+    async fn target(&self, streams_per_connection: usize) -> Result<Target, Box<dyn Error>> {
         let claims = json!({ "mesh": "default", "tags": { "kuma.io/service": [scenario::SERVICE] }, "validFor": "1h" });
         Ok(Target {
             address: self.address,
@@ -148,7 +148,7 @@ impl Scale {
                 .client()?
                 .issue_token("dataplane", &claims)
                 .await?,
-            per_connection,
+            streams_per_connection,
             metadata: Struct::default(),
             route_config: Some("edge-gateway:HTTP:8080:*".to_owned()),
         })
@@ -162,11 +162,11 @@ impl Scale {
             TIMEOUT,
             || async {
                 let synced: usize = self.counters.versions().values().sum();
-                let ended = self.counters.ended.load(Ordering::Relaxed);
+                let closed = self.counters.closed.load(Ordering::Relaxed);
                 if synced >= streams {
                     Ok(())
                 } else {
-                    Err(format!("{synced} of {streams} synced, {ended} closed"))
+                    Err(format!("{synced} of {streams} synced, {closed} closed"))
                 }
             },
         );
@@ -185,7 +185,11 @@ impl Scale {
         Ok(())
     }
 
-    async fn fan_out(&self, streams: usize, results: &mut Results) -> Result<(), Box<dyn Error>> {
+    async fn measure_fan_out(
+        &self,
+        streams: usize,
+        results: &mut Results,
+    ) -> Result<(), Box<dyn Error>> {
         let client = self.playground.client()?;
         let mut times = Vec::new();
         let mut renders = 0.0;
@@ -195,7 +199,7 @@ impl Scale {
             self.counters.reset();
             let acks_before = self.metric("torii_ads_ack_duration_seconds_count")?;
             let renders_before = self.metric("torii_zone_renders_total")?;
-            let ids = [self.zone, self.global, std::process::id()];
+            let ids = [self.zone_pid, self.global_pid, std::process::id()];
             let before = ids.map(|id| cpu_seconds(id).unwrap_or_default());
             let started = Instant::now();
             client
@@ -212,26 +216,26 @@ impl Scale {
             }
             let last = self
                 .counters
-                .last()
+                .last_route_ack()
                 .ok_or("no stream received the change")?;
             self.wait_for_acks(acks_before + streams as f64).await?;
-            let all = started.elapsed();
+            let total = started.elapsed();
             let after = ids.map(|id| cpu_seconds(id).unwrap_or_default());
             let [zone, global, simulator] = [0, 1, 2].map(|n| after[n] - before[n]);
             println!(
                 "change {change}: committed {:.1} ms, last ACK sent {:.0} ms, last ACK processed {:.0} ms; CPU: zone {zone:.2} s, global {global:.2} s, simulator {simulator:.2} s; {} bytes per stream",
                 millis(commit),
                 millis(last.saturating_duration_since(started)),
-                millis(all),
+                millis(total),
                 self.counters.bytes.load(Ordering::Relaxed) / streams
             );
             if self.counters.versions().len() != 1
-                || self.counters.others.load(Ordering::Relaxed) > 0
+                || self.counters.other_responses.load(Ordering::Relaxed) > 0
             {
                 return Err("streams received more than the changed route configuration".into());
             }
             renders += self.metric("torii_zone_renders_total")? - renders_before;
-            times.push(all.as_secs_f64());
+            times.push(total.as_secs_f64());
             tokio::time::sleep(Duration::from_secs(3)).await;
         }
         times.sort_by(f64::total_cmp);

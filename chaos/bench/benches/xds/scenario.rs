@@ -58,7 +58,7 @@ pub(crate) fn documents(routes: usize, services: usize) -> Vec<String> {
 }
 
 /// Parses a document into a stored resource.
-pub(crate) fn stored(document: &str) -> Result<Arc<Resource>, Box<dyn Error>> {
+pub(crate) fn parse_resource(document: &str) -> Result<Arc<Resource>, Box<dyn Error>> {
     let parsed = universal::parse(document, "bench")?;
     let parsed = parsed.into_iter().next().ok_or("empty document")?.resource;
     Ok(Arc::new(Resource {
@@ -71,7 +71,7 @@ pub(crate) fn stored(document: &str) -> Result<Arc<Resource>, Box<dyn Error>> {
 }
 
 /// Returns the ID of the gateway proxy.
-pub(crate) fn id() -> ProxyId {
+pub(crate) fn gateway_id() -> ProxyId {
     ProxyId {
         mesh: "default".to_owned(),
         name: "gw".to_owned(),
@@ -79,7 +79,7 @@ pub(crate) fn id() -> ProxyId {
 }
 
 /// Builds an index from the resources.
-pub(crate) fn index(resources: &[Arc<Resource>]) -> Index {
+pub(crate) fn build_index(resources: &[Arc<Resource>]) -> Index {
     let mut index = Index::new("");
     index.apply(
         resources

@@ -16,9 +16,9 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
     let ports = [
         &targets.kds,
-        &targets.global,
-        &targets.zone,
-        &targets.proxies,
+        &targets.global_api,
+        &targets.zone_api,
+        &targets.xds,
     ];
     let mut held = HeldConnections::default();
     let (attempted, mut attempts) = mpsc::channel(count);

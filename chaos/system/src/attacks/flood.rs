@@ -42,9 +42,9 @@ impl<'a> ForgedTokenClient<'a> {
         self.calls += 1;
         let port = [
             &targets.kds,
-            &targets.global,
-            &targets.zone,
-            &targets.proxies,
+            &targets.global_api,
+            &targets.zone_api,
+            &targets.xds,
         ][port_index];
         let slot = &mut self.connections[port_index];
         if slot.as_ref().is_none_or(Http2Client::is_closed) {

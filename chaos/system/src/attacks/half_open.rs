@@ -1,6 +1,6 @@
 //! Opens TCP connections that send nothing, or only the first bytes of a TLS handshake.
 
-use super::{Connection, HeldConnections, connect_all};
+use super::{AttackConnection, HeldConnections, connect_all};
 use crate::targets::Targets;
 
 /// The header of a 512-byte TLS record, followed by only its first byte.
@@ -18,7 +18,7 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
                     .try_write(&PARTIAL_HANDSHAKE)
                     .map_err(|error| error.to_string())?;
             }
-            Ok(Connection::Tcp(stream))
+            Ok(AttackConnection::Tcp(stream))
         }
     };
     connect_all((0..count).map(connect)).await

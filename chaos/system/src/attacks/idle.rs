@@ -1,6 +1,6 @@
 //! Opens HTTP/2 connections that send no requests but ACK every ping.
 
-use super::{Connection, HeldConnections, connect_all};
+use super::{AttackConnection, HeldConnections, connect_all};
 use crate::raw_client::Port;
 use crate::targets::Targets;
 
@@ -12,7 +12,7 @@ pub async fn run<const N: usize>(
 ) -> HeldConnections {
     let connect = |number: usize| {
         let port = ports[number % N].with_source(targets.attacker_address(number / N));
-        async move { port.connect().await.map(Connection::Http2) }
+        async move { port.connect().await.map(AttackConnection::Http2) }
     };
     connect_all((0..count).map(connect)).await
 }

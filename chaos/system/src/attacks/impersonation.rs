@@ -28,7 +28,7 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
         ("accessLogSocketPath", text(&log_path.display().to_string())),
     ];
     let fields = fields.map(|(name, value)| (name.to_owned(), value));
-    let first = DeltaDiscoveryRequest {
+    let first_request = DeltaDiscoveryRequest {
         node: Some(Node {
             id: "default.gateway-east".to_owned(),
             metadata: Some(Struct {
@@ -38,11 +38,9 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
         }),
         ..DeltaDiscoveryRequest::default()
     };
-    let first = first.encode_to_vec();
+    let first_request = first_request.encode_to_vec();
     for number in 0..count {
-        let port = targets
-            .proxies
-            .with_source(targets.attacker_address(number));
+        let port = targets.xds.with_source(targets.attacker_address(number));
         let Ok(connection) = port.connect().await else {
             continue;
         };
@@ -50,7 +48,7 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
             .grpc_request(
                 "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources",
             )
-            .body(full_body(grpc_frame(&first, first.len())));
+            .body(full_body(grpc_frame(&first_request, first_request.len())));
         // Ignore the response, which other tests check.
         let _ = connection.round_trip(request.unwrap()).await;
     }

@@ -9,7 +9,7 @@ use crate::raw_client::{full_body, grpc_frame};
 use crate::targets::Targets;
 
 /// A length that still fits in HTTP/2 request headers.
-const LENGTH: usize = 7000;
+const CLIENT_ID_BYTES: usize = 7000;
 
 pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
     let node = DeltaDiscoveryRequest {
@@ -23,8 +23,8 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
     let mut connections = [None, None];
     for number in 0..count {
         let port_index = number % 2;
-        let port = [&targets.kds, &targets.proxies][port_index]
-            .with_source(targets.attacker_address(number));
+        let port =
+            [&targets.kds, &targets.xds][port_index].with_source(targets.attacker_address(number));
         if connections[port_index].is_none() {
             connections[port_index] = port.connect().await.ok();
         }
@@ -34,7 +34,7 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
         let request = match port_index {
             0 => connection
                 .grpc_request("/kuma.mesh.v1alpha1.GlobalKDSService/HealthCheck")
-                .header("client-id", "z".repeat(LENGTH))
+                .header("client-id", "z".repeat(CLIENT_ID_BYTES))
                 .body(full_body(grpc_frame(&[], 0))),
             _ => connection
                 .grpc_request("/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources")

@@ -8,13 +8,13 @@ use super::HeldConnections;
 use crate::raw_client::{Http2Client, full_body};
 use crate::targets::Targets;
 
-const LENGTH: usize = 64 << 10;
+const DOCUMENT_BYTES: usize = 64 << 10;
 
 pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
-    let documents = [many_items(), repeated_keys(), merges()];
+    let documents = [many_items(), repeated_keys(), nested_merges()];
     let ports = [
-        targets.proxies.with_source(targets.attacker_address(0)),
-        targets.global.with_source(targets.attacker_address(0)),
+        targets.xds.with_source(targets.attacker_address(0)),
+        targets.global_api.with_source(targets.attacker_address(0)),
     ];
     for number in 0..count {
         let document = &documents[number % documents.len()];
@@ -23,7 +23,7 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
             continue;
         };
         let request = match number % 2 {
-            0 => bootstrap(&connection, document),
+            0 => bootstrap_request(&connection, document),
             _ => connection
                 .request(&Method::PUT, "/torii/resources")
                 .body(full_body(document.clone())),
@@ -34,7 +34,7 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
     HeldConnections::default()
 }
 
-fn bootstrap(
+fn bootstrap_request(
     connection: &Http2Client,
     document: &str,
 ) -> http::Result<http::Request<crate::raw_client::Body>> {
@@ -48,23 +48,27 @@ fn bootstrap(
     request.body(full_body(body.to_string()))
 }
 
-fn key() -> String {
-    "k".repeat(LENGTH / 2)
+fn long_key() -> String {
+    "k".repeat(DOCUMENT_BYTES / 2)
 }
 
 fn many_items() -> String {
-    format!("{{\"{}\":[{}0]}}", key(), "0,".repeat(LENGTH / 4))
+    format!(
+        "{{\"{}\":[{}0]}}",
+        long_key(),
+        "0,".repeat(DOCUMENT_BYTES / 4)
+    )
 }
 
 fn repeated_keys() -> String {
     format!(
         "{{\"{}\":{{{}\"a\":0}}}}",
-        key(),
-        "\"a\":0,".repeat(LENGTH / 12)
+        long_key(),
+        "\"a\":0,".repeat(DOCUMENT_BYTES / 12)
     )
 }
 
-fn merges() -> String {
+fn nested_merges() -> String {
     let mut text = "a0: &a0 {k: v}\n".to_owned();
     for level in 1..12 {
         let below = format!("*a{}", level - 1);

@@ -5,7 +5,7 @@ use super::slow_bodies::hold_requests;
 use crate::raw_client::{Http2Client, unfinished_body};
 use crate::targets::Targets;
 
-/// Streams per connection, which is the limit that the servers used to have.
+/// Streams to open per connection. No server allows more concurrent streams than this.
 const STREAMS_PER_CONNECTION: usize = 1000;
 
 pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
@@ -15,7 +15,7 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
             "/kuma.mesh.v1alpha1.KDSSyncService/GlobalToZoneSync",
         ),
         (
-            &targets.proxies,
+            &targets.xds,
             "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
         ),
     ];

@@ -15,9 +15,9 @@ pub(crate) enum Link {
     /// From one global node to another. Carries all requests that `from` sends to `to`.
     Peer { from: usize, to: usize },
     /// From a zone to a global node.
-    Zone { zone: usize, node: usize },
+    ZoneToGlobal { zone: usize, node: usize },
     /// From a gateway to its zone control plane.
-    Gateway { zone: usize },
+    GatewayToZone { zone: usize },
 }
 
 /// All links of a deployment.
@@ -28,14 +28,14 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Restarts the deployment's processes with proxies between them. `settings` configures the
-    /// failpoints of the global nodes.
-    pub(crate) async fn install(playground: &Playground, settings: &str) -> Self {
+    /// Restarts the deployment's processes with proxies between them. `failpoint_settings`
+    /// configures the failpoints of the global nodes.
+    pub(crate) async fn install(playground: &Playground, failpoint_settings: &str) -> Self {
         let mut links = Self {
             proxies: BTreeMap::new(),
             redirects: Vec::new(),
         };
-        links.proxy_peer_links(playground, settings).await;
+        links.proxy_peer_links(playground, failpoint_settings).await;
         for zone in playground.zones() {
             links.proxy_zone_links(playground, zone.index).await;
         }
@@ -43,14 +43,19 @@ impl Links {
     }
 
     /// Sets a global node's failpoints, effective from its next start.
-    pub(crate) fn set_failpoints(&self, playground: &Playground, node: usize, settings: &str) {
-        let all = format!("{}{settings}", self.redirects[node]);
-        playground.globals()[node].set_variable("FAILPOINTS", Some(&all));
+    pub(crate) fn set_failpoints(
+        &self,
+        playground: &Playground,
+        node: usize,
+        failpoint_settings: &str,
+    ) {
+        let failpoints = format!("{}{failpoint_settings}", self.redirects[node]);
+        playground.globals()[node].set_variable("FAILPOINTS", Some(&failpoints));
     }
 
-    /// Injects `fault` on the links that match `chosen`.
-    pub(crate) fn set(&self, fault: ConnectionFault, chosen: impl Fn(Link) -> bool) {
-        for (_, proxy) in self.proxies.iter().filter(|(link, _)| chosen(**link)) {
+    /// Injects `fault` on the links that match `predicate`.
+    pub(crate) fn set(&self, fault: ConnectionFault, predicate: impl Fn(Link) -> bool) {
+        for (_, proxy) in self.proxies.iter().filter(|(link, _)| predicate(**link)) {
             proxy.set(fault);
         }
     }
@@ -61,7 +66,7 @@ impl Links {
     }
 
     /// Returns the number of connections that were opened on a link.
-    pub(crate) fn opened(&self, link: Link) -> u64 {
+    pub(crate) fn connection_count(&self, link: Link) -> u64 {
         self.proxies.get(&link).map_or(0, FaultProxy::accepted)
     }
 
@@ -71,8 +76,8 @@ impl Links {
         for (link, proxy) in &self.proxies {
             // A zone syncs from only one node at a time.
             let used = match *link {
-                Link::Zone { zone, .. } => self.proxies.iter().any(|(other, proxy)| {
-                    matches!(other, Link::Zone { zone: link_zone, .. } if *link_zone == zone)
+                Link::ZoneToGlobal { zone, .. } => self.proxies.iter().any(|(other, proxy)| {
+                    matches!(other, Link::ZoneToGlobal { zone: link_zone, .. } if *link_zone == zone)
                         && proxy.accepted() > 0
                 }),
                 _ => proxy.accepted() > 0,
@@ -86,7 +91,7 @@ impl Links {
         self.proxies.insert(link, proxy);
     }
 
-    async fn proxy_peer_links(&mut self, playground: &Playground, settings: &str) {
+    async fn proxy_peer_links(&mut self, playground: &Playground, failpoint_settings: &str) {
         let layout = playground.layout();
         for (from, server) in playground.globals().iter().enumerate() {
             server.stop().await;
@@ -100,13 +105,13 @@ impl Links {
                 redirects.push_str(&format!("{address}=return({proxy_address});"));
             }
             self.redirects.push(redirects);
-            self.set_failpoints(playground, from, settings);
+            self.set_failpoints(playground, from, failpoint_settings);
         }
         for server in playground.globals() {
             server.start().await.unwrap();
         }
         for node in 0..layout.nodes {
-            playground.global_ready(node).await.unwrap();
+            playground.wait_global_ready(node).await.unwrap();
         }
     }
 
@@ -120,7 +125,7 @@ impl Links {
             let address = layout.node_address(node);
             let port = 15_685 + u16::try_from(zone).unwrap();
             self.add(
-                Link::Zone { zone, node },
+                Link::ZoneToGlobal { zone, node },
                 (address, port).into(),
                 (address, 5685).into(),
             )
@@ -132,11 +137,18 @@ impl Links {
         // The bootstrap points Envoy at the address from which it was fetched.
         let proxy_address = proxy_address(playground, 180 + zone);
         let target = (layout.zone_address(zone), 5678).into();
-        self.add(Link::Gateway { zone }, (proxy_address, 5678).into(), target)
-            .await;
+        self.add(
+            Link::GatewayToZone { zone },
+            (proxy_address, 5678).into(),
+            target,
+        )
+        .await;
         control_plane.set_flag("--san", &proxy_address.to_string());
         control_plane.restart().await.unwrap();
-        playground.zone_ready(control_plane.name()).await.unwrap();
+        playground
+            .wait_zone_ready(control_plane.name())
+            .await
+            .unwrap();
         if let Some(gateway) = &target_zone.gateway {
             gateway.set_flag("--cp-address", &format!("https://{proxy_address}:5678"));
             gateway.restart().await.unwrap();
@@ -145,6 +157,11 @@ impl Links {
 }
 
 /// Returns an address in the deployment's subnet that no process uses.
-fn proxy_address(playground: &Playground, last: usize) -> Ipv4Addr {
-    Ipv4Addr::new(127, 0, playground.layout().net, u8::try_from(last).unwrap())
+fn proxy_address(playground: &Playground, last_octet: usize) -> Ipv4Addr {
+    Ipv4Addr::new(
+        127,
+        0,
+        playground.layout().net,
+        u8::try_from(last_octet).unwrap(),
+    )
 }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 use torii_local::Playground;
 
-const ROUTES: &str = "/meshes/default/meshgatewayroutes";
+const ROUTES_PATH: &str = "/meshes/default/meshgatewayroutes";
 /// Longer than an election, but shorter than a node's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -31,7 +31,7 @@ pub(crate) enum Reply {
     /// The connection failed, so the request was not sent.
     NotSent,
     /// The request may have been sent, but no response arrived.
-    Lost,
+    NoResponse,
 }
 
 /// A REST API response.
@@ -55,7 +55,7 @@ pub(crate) enum Condition<'a> {
 /// Client for the REST API of each global node. Bypasses the fault proxies.
 pub(crate) struct Rest {
     client: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
-    nodes: Vec<String>,
+    node_urls: Vec<String>,
     token: String,
 }
 
@@ -87,15 +87,15 @@ impl Rest {
             .build();
         Self {
             client: legacy::Client::builder(TokioExecutor::new()).build(connector),
-            nodes: addresses
+            node_urls: addresses
                 .map(|address| format!("https://{address}:5682"))
                 .collect(),
             token: target.token.unwrap().expose().to_owned(),
         }
     }
 
-    pub(crate) fn nodes(&self) -> usize {
-        self.nodes.len()
+    pub(crate) fn node_count(&self) -> usize {
+        self.node_urls.len()
     }
 
     /// Gets one route, or lists routes if `name` starts with `?`.
@@ -143,7 +143,7 @@ impl Rest {
     ) -> Reply {
         let mut request = Request::builder()
             .method(method)
-            .uri(format!("{}{ROUTES}{path}", self.nodes[node]))
+            .uri(format!("{}{ROUTES_PATH}{path}", self.node_urls[node]))
             .header(header::AUTHORIZATION, format!("Bearer {}", self.token))
             .header(header::CONTENT_TYPE, "application/json");
         request = match condition {
@@ -158,10 +158,10 @@ impl Rest {
             let (head, body) = match response {
                 Ok(response) => response.into_parts(),
                 Err(error) if error.is_connect() => return Reply::NotSent,
-                Err(_) => return Reply::Lost,
+                Err(_) => return Reply::NoResponse,
             };
             let Ok(body) = body.collect().await else {
-                return Reply::Lost;
+                return Reply::NoResponse;
             };
             let text = |name: HeaderName| {
                 let value = head.headers.get(name);
@@ -179,7 +179,7 @@ impl Rest {
         };
         // A timeout leaves the outcome unknown, because the connection may only have been slow.
         let reply = tokio::time::timeout(REQUEST_TIMEOUT, reply).await;
-        reply.unwrap_or(Reply::Lost)
+        reply.unwrap_or(Reply::NoResponse)
     }
 }
 

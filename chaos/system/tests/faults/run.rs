@@ -14,7 +14,7 @@ static RUN_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// A test run of one or more rounds.
 pub(crate) struct Run {
-    pub(crate) random: SmallRng,
+    pub(crate) rng: SmallRng,
     rounds: usize,
     started: Instant,
     duration: Duration,
@@ -30,7 +30,7 @@ impl Run {
         let seed = number("TORII_FAULTS_SEED").unwrap_or_else(|| rand::rng().random());
         println!("seed {seed}");
         Self {
-            random: SmallRng::seed_from_u64(seed),
+            rng: SmallRng::seed_from_u64(seed),
             rounds: 0,
             started: Instant::now(),
             duration: Duration::from_secs(60 * number("TORII_FAULTS_MINUTES").unwrap_or(0)),
@@ -50,15 +50,15 @@ impl Run {
     }
 
     /// Returns the items in random order.
-    pub(crate) fn shuffled<T: Clone>(&mut self, all: &[T]) -> Vec<T> {
-        let mut all = all.to_vec();
-        all.shuffle(&mut self.random);
-        all
+    pub(crate) fn shuffled<T: Clone>(&mut self, items: &[T]) -> Vec<T> {
+        let mut items = items.to_vec();
+        items.shuffle(&mut self.rng);
+        items
     }
 
     /// Returns a random number below `end`.
     pub(crate) fn random_below(&mut self, end: usize) -> usize {
-        self.random.random_range(0..end)
+        self.rng.random_range(0..end)
     }
 
     /// Records a fault that is about to be injected.

@@ -13,14 +13,14 @@ use crate::rest::Rest;
 use crate::run::Run;
 use crate::without_envoy;
 use clients::Clients;
-use nemesis::{FAULTS, Nemesis, SETTINGS};
+use nemesis::{FAILPOINT_SETTINGS, FAULTS, Nemesis};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn history_is_linearizable_under_node_faults() {
     let mut run = Run::begin().await;
     let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let log_tails = LogTailOnPanic(playground.globals());
-    let links = Links::install(&playground, SETTINGS).await;
+    let links = Links::install(&playground, FAILPOINT_SETTINGS).await;
     while let Some(round) = run.next_round() {
         let clients = Clients::start(
             Rest::for_playground(&playground),

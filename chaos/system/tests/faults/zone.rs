@@ -11,8 +11,8 @@ use crate::{DEADLINE, with_envoy};
 async fn wait_until_served(playground: &Playground, value: &str) {
     wait_until("gateway serves the change", DEADLINE, || async {
         let response = playground.request("east", "/").await?;
-        let seen = response.header("x-change").to_owned();
-        (seen == value).then_some(()).ok_or(seen)
+        let actual = response.header("x-change").to_owned();
+        (actual == value).then_some(()).ok_or(actual)
     })
     .await
     .unwrap();
@@ -34,7 +34,7 @@ async fn zone_with_full_disk_keeps_serving_reports_cause_and_recovers() {
     };
     set_data_dir(disk.path());
     zone.start().await.unwrap();
-    playground.zone_ready("east").await.unwrap();
+    playground.wait_zone_ready("east").await.unwrap();
     playground
         .apply_and_wait(&route_with_header("x-change", "before"))
         .await

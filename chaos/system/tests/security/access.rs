@@ -99,18 +99,18 @@ impl Ports {
         }
     }
 
-    fn port(&self, endpoint: ServerPort) -> Port {
+    fn port(&self, server_port: ServerPort) -> Port {
         let node = |port| Port::secure(SocketAddr::from((self.node, port)), &self.global_ca, None);
         let zone = |port| Port::secure(SocketAddr::from((self.zone, port)), &self.zone_ca, None);
         let plain = |address: Ipv4Addr, port| Port::plain(SocketAddr::from((address, port)));
-        match endpoint {
+        match server_port {
             ServerPort::Global(Transport::Secure) => node(5682),
             ServerPort::Global(Transport::Plain) => plain(self.node, 5681),
             ServerPort::Zone(Transport::Secure) => zone(5682),
             ServerPort::Zone(Transport::Plain) => plain(self.zone, 5681),
             ServerPort::Kds => node(5685),
             ServerPort::Peers => node(5686),
-            ServerPort::Proxies => zone(5678),
+            ServerPort::Xds => zone(5678),
             ServerPort::Diagnostics => plain(self.node, 5680),
         }
     }
@@ -143,9 +143,7 @@ async fn send_as(
         match (token, case.port, &case.operation) {
             (None, ..) | (_, _, Operation::Bootstrap) => {}
             // Envoy sends the token exactly as it appears in the bootstrap.
-            (Some(token), ServerPort::Proxies, _) => {
-                request = request.header("authorization", *token)
-            }
+            (Some(token), ServerPort::Xds, _) => request = request.header("authorization", *token),
             (Some(token), ..) => {
                 request = request.header("authorization", format!("Bearer {token}"));
             }
@@ -153,7 +151,7 @@ async fn send_as(
         let body = match &case.operation {
             Operation::Rest(..) => full_body("{}"),
             Operation::Rpc(_, first) => full_body(grpc_frame(first, first.len())),
-            Operation::Bootstrap => full_body(bootstrap(PROXY, *token)),
+            Operation::Bootstrap => full_body(bootstrap_body(PROXY, *token)),
         };
         responses.insert(
             *caller,
@@ -163,7 +161,7 @@ async fn send_as(
     responses
 }
 
-fn bootstrap(name: &str, token: Option<&str>) -> String {
+fn bootstrap_body(name: &str, token: Option<&str>) -> String {
     let token = token.unwrap_or_default();
     json!({"mesh": "default", "name": name, "dataplaneToken": token}).to_string()
 }
@@ -198,7 +196,7 @@ struct Table {
 impl Table {
     /// Sends every request as the callers that should be served (if `served`) or as all other
     /// callers. Returns the mismatches.
-    async fn mismatches(self: &Arc<Self>, served: bool) -> Vec<String> {
+    async fn find_mismatches(self: &Arc<Self>, served: bool) -> Vec<String> {
         let permits = Arc::new(Semaphore::new(CONCURRENCY));
         let mut tasks = JoinSet::new();
         for index in 0..self.requests.len() {
@@ -271,30 +269,30 @@ async fn existence_leaks(ports: &Ports) -> Vec<String> {
             rest("/meshes/default/dataplanes/app-east"),
             rest("/meshes/default/dataplanes/no-such"),
         ),
-        (ServerPort::Proxies, ads(PROXY), ads("no-such")),
-        (ServerPort::Proxies, loads(PROXY), loads("no-such")),
-        (ServerPort::Proxies, probes(PROXY), probes("no-such")),
+        (ServerPort::Xds, ads(PROXY), ads("no-such")),
+        (ServerPort::Xds, loads(PROXY), loads("no-such")),
+        (ServerPort::Xds, probes(PROXY), probes("no-such")),
     ];
     let mut leaks = Vec::new();
-    for (endpoint, existing, missing) in pairs {
+    for (server_port, existing, missing) in pairs {
         let mut responses = Vec::new();
         for operation in [existing, missing] {
             let case = AccessRequest {
-                port: endpoint,
+                port: server_port,
                 action: Action::ReadIndex,
                 operation,
                 all_callers: true,
             };
             for token in [None, Some("nonsense")] {
                 let callers = [(Caller::Anonymous, token)];
-                let response = send_as(&ports.port(endpoint), &case, &callers).await;
+                let response = send_as(&ports.port(server_port), &case, &callers).await;
                 // A response may echo the name from the request.
                 let response = format!("{response:?}").replace(PROXY, "no-such");
                 responses.push(response);
             }
         }
         if responses[..2] != responses[2..] {
-            leaks.push(format!("{endpoint:?}: {responses:#?}"));
+            leaks.push(format!("{server_port:?}: {responses:#?}"));
         }
     }
     let mut responses = Vec::new();
@@ -303,7 +301,7 @@ async fn existence_leaks(ports: &Ports) -> Vec<String> {
         ("default", "no-such"),
         ("no-such", "no-such"),
     ] {
-        let connection = ports.port(ServerPort::Proxies).connect().await.unwrap();
+        let connection = ports.port(ServerPort::Xds).connect().await.unwrap();
         let body = json!({"mesh": mesh, "name": name, "dataplaneToken": "nonsense"});
         let request = connection.request(&Method::POST, "/bootstrap");
         let request = request.body(full_body(body.to_string())).unwrap();
@@ -331,7 +329,7 @@ async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
         sources::listening_ports(ports.node),
         BTreeSet::from(NODE_PORTS)
     );
-    let app_port = playground.layout().app(0).1;
+    let app_port = playground.layout().app_address(0).1;
     let mut zone_ports = sources::listening_ports(ports.zone);
     zone_ports.remove(&app_port);
     assert_eq!(zone_ports, BTreeSet::from(ZONE_PORTS));
@@ -344,16 +342,16 @@ async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
         requests: all_requests(),
     });
     let before = state(&playground).await;
-    let rejected = table.mismatches(false).await;
+    let rejected = table.find_mismatches(false).await;
     let leaks = existence_leaks(&table.ports).await;
     let after = state(&playground).await;
-    let served = table.mismatches(true).await;
-    let all = [rejected, served, leaks].concat();
+    let served = table.find_mismatches(true).await;
+    let failures = [rejected, served, leaks].concat();
     assert!(
-        all.is_empty(),
+        failures.is_empty(),
         "{} failures:\n{}",
-        all.len(),
-        all.join("\n")
+        failures.len(),
+        failures.join("\n")
     );
     assert_eq!(before, after, "rejected calls changed the state");
     assert!(peer_port_accepts_node_certificate(&playground, &table.ports).await);

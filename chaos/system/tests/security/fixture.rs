@@ -43,29 +43,30 @@ pub(crate) struct Impact {
     pub(crate) attack: &'static str,
     pub(crate) count: usize,
     /// Peak memory growth during the attack, in MiB.
-    pub(crate) growth: f64,
+    pub(crate) growth_mib: f64,
     /// Peak resident memory, in MiB.
-    pub(crate) peak: f64,
+    pub(crate) peak_mib: f64,
     /// CPU time of both processes together, in seconds.
-    cpu: f64,
+    cpu_seconds: f64,
     /// Latency of the slowest health check.
-    pub(crate) health: Result<Duration, PlaygroundError>,
+    pub(crate) health_latency: Result<Duration, PlaygroundError>,
     /// Longest time from an operator's new connection to its first response.
-    pub(crate) operator: Result<Duration, PlaygroundError>,
+    pub(crate) operator_latency: Result<Duration, PlaygroundError>,
     /// Time from writing a change until the gateway serves it.
-    pub(crate) change: Result<Duration, PlaygroundError>,
+    pub(crate) change_latency: Result<Duration, PlaygroundError>,
     /// Log output, in bytes.
-    pub(crate) log: u64,
+    pub(crate) log_bytes: u64,
     pub(crate) held: HeldConnections,
 }
 
 impl Fixture {
-    /// Starts a global control plane, a zone and a gateway, each limited to `files` open files.
-    pub(crate) async fn start(mut options: PlaygroundOptions, files: u32) -> Self {
+    /// Starts a global control plane, a zone and a gateway, each limited to `max_open_files` open
+    /// files.
+    pub(crate) async fn start(mut options: PlaygroundOptions, max_open_files: u32) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let limited = dir.path().join("torii");
         let script = format!(
-            "#!/bin/sh\nulimit -n {files}\nexec '{}' \"$@\"\n",
+            "#!/bin/sh\nulimit -n {max_open_files}\nexec '{}' \"$@\"\n",
             options.binary.display()
         );
         fs::write(&limited, script).unwrap();
@@ -104,11 +105,11 @@ impl Fixture {
         let (before, log_before) = (self.usage(true).await, self.log_bytes());
         let mut held = (attack.run)(&self.targets, count).await;
         held.count_open();
-        let operator = self.measure_operator_latency().await;
-        let health = self.measure_health().await;
-        let change = self.measure_change().await;
+        let operator_latency = self.measure_operator_latency().await;
+        let health_latency = self.measure_health().await;
+        let change_latency = self.measure_change().await;
         held.reconnecting.abort_all();
-        if health.is_err() || change.is_err() {
+        if health_latency.is_err() || change_latency.is_err() {
             // Release the connections, so that the next attack starts with a working deployment.
             held = HeldConnections::default();
             wait_until("the deployment recovers", DEADLINE, || async {
@@ -124,13 +125,13 @@ impl Fixture {
         Impact {
             attack: attack.name,
             count,
-            growth: growth.fold(0.0, f64::max),
-            peak: after.iter().map(|usage| usage.peak).fold(0.0, f64::max),
-            cpu: pairs.map(|(old, new)| new.cpu - old.cpu).sum(),
-            health,
-            operator,
-            change,
-            log: self.log_bytes() - log_before,
+            growth_mib: growth.fold(0.0, f64::max),
+            peak_mib: after.iter().map(|usage| usage.peak).fold(0.0, f64::max),
+            cpu_seconds: pairs.map(|(old, new)| new.cpu - old.cpu).sum(),
+            health_latency,
+            operator_latency,
+            change_latency,
+            log_bytes: self.log_bytes() - log_before,
             held,
         }
     }
@@ -156,7 +157,7 @@ impl Fixture {
 
     /// Returns whether a log line starts with `prefix`, or would appear to on a terminal because of
     /// an escape sequence.
-    pub(crate) fn has_line(&self, prefix: &str) -> bool {
+    pub(crate) fn has_log_line(&self, prefix: &str) -> bool {
         self.attacked_servers().iter().any(|(server, _)| {
             let log = fs::read(server.log()).unwrap();
             let log = String::from_utf8_lossy(&log);
@@ -186,8 +187,8 @@ impl Fixture {
     async fn measure_operator_latency(&self) -> Result<Duration, PlaygroundError> {
         let layout = self.playground.layout();
         let ports = [
-            (&self.targets.global, layout.global_context()),
-            (&self.targets.zone, layout.zone_context(ZONE)),
+            (&self.targets.global_api, layout.global_context()),
+            (&self.targets.zone_api, layout.zone_context(ZONE)),
         ];
         let mut longest = Duration::ZERO;
         for (port, context) in ports {
@@ -238,8 +239,8 @@ impl Fixture {
         let url = format!("{}/{value}", self.playground.layout().gateway_url(0));
         wait_until("the change reaches the gateway", TIMEOUT, || async {
             let response = client.get(&url, Some(HOST)).await?;
-            let seen = response.header("x-change").to_owned();
-            (seen == value).then_some(()).ok_or(seen)
+            let actual = response.header("x-change").to_owned();
+            (actual == value).then_some(()).ok_or(actual)
         })
         .await?;
         Ok(started.elapsed())
@@ -271,12 +272,12 @@ impl std::fmt::Display for Impact {
             "{:<42} {:>7} {:>5.0} {:>7.2} {:>10} {:>9} {:>10} {:>8.1}",
             self.attack,
             self.count,
-            self.growth,
-            self.cpu,
-            millis(&self.health),
-            millis(&self.operator),
-            millis(&self.change),
-            self.log as f64 / 1024.0,
+            self.growth_mib,
+            self.cpu_seconds,
+            millis(&self.health_latency),
+            millis(&self.operator_latency),
+            millis(&self.change_latency),
+            self.log_bytes as f64 / 1024.0,
         )
     }
 }

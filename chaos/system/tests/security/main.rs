@@ -32,7 +32,7 @@ const MAX_LOG_BYTES: u64 = 64 << 10;
 async fn deployment_with_tight_limits_keeps_serving_under_attack() {
     let Some(options) = with_envoy() else { return };
     let long = std::env::var("TORII_SECURITY").is_ok_and(|mode| mode == "long");
-    let (nodes, files) = if long { (3, 1024) } else { (1, 512) };
+    let (nodes, max_open_files) = if long { (3, 1024) } else { (1, 512) };
     // Give the attackers more file descriptors than their targets.
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -40,43 +40,47 @@ async fn deployment_with_tight_limits_keeps_serving_under_attack() {
         ..limit
     };
     setrlimit(Resource::Nofile, raised).unwrap();
-    let mut fixture = Fixture::start(options.nodes(nodes), files).await;
-    let mut effects = Vec::new();
+    let mut fixture = Fixture::start(options.nodes(nodes), max_open_files).await;
+    let mut impacts = Vec::new();
     println!("{}", Impact::HEADER);
     for attack in ATTACKS {
-        let mut effect = fixture
+        let mut impact = fixture
             .run_attack(attack, attack.counts[usize::from(long)])
             .await;
-        println!("{effect} {:>6}", effect.held.count_open());
-        effects.push((attack, effect));
+        println!("{impact} {:>6}", impact.held.count_open());
+        impacts.push((attack, impact));
     }
     // Unauthenticated clients may hold an eighth of the file descriptors for 30 s. The short run
     // does not wait that long.
-    let max_open = if long { 0 } else { files as usize / 8 };
+    let max_open = if long { 0 } else { max_open_files as usize / 8 };
     let mut failures = Vec::new();
-    for (attack, effect) in &mut effects {
+    for (attack, impact) in &mut impacts {
         let name = attack.name;
-        if effect.growth > attack.max_growth_mib || effect.peak > MAX_MEMORY_MIB {
-            let (growth, peak) = (effect.growth, effect.peak);
+        if impact.growth_mib > attack.max_growth_mib || impact.peak_mib > MAX_MEMORY_MIB {
+            let (growth, peak) = (impact.growth_mib, impact.peak_mib);
             failures.push(format!(
                 "{name}: memory grew by {growth:.0} MiB, peak {peak:.0} MiB"
             ));
         }
-        if let Ok(latency) = effect.operator
+        if let Ok(latency) = impact.operator_latency
             && latency > MAX_OPERATOR_LATENCY
         {
             failures.push(format!("{name}: operator request took {latency:?}"));
         }
-        let served = [&effect.health, &effect.operator, &effect.change];
+        let served = [
+            &impact.health_latency,
+            &impact.operator_latency,
+            &impact.change_latency,
+        ];
         failures.extend(served.into_iter().filter_map(|outcome| {
             let error = outcome.as_ref().err()?;
             Some(format!("{name}: {error}"))
         }));
-        if effect.log > MAX_LOG_BYTES {
-            failures.push(format!("{name}: logged {} bytes", effect.log));
+        if impact.log_bytes > MAX_LOG_BYTES {
+            failures.push(format!("{name}: logged {} bytes", impact.log_bytes));
         }
         let closed = wait_until("connections are closed", DEADLINE, || {
-            let open = effect.held.count_open();
+            let open = impact.held.count_open();
             async move {
                 (open <= max_open)
                     .then_some(())
@@ -90,7 +94,7 @@ async fn deployment_with_tight_limits_keeps_serving_under_attack() {
     if let Err(error) = fixture.wait_for_access_log().await {
         failures.push(error.to_string());
     }
-    if fixture.has_line(FORGED_LOG_LINE) {
+    if fixture.has_log_line(FORGED_LOG_LINE) {
         failures.push("an unauthenticated client forged a log line".to_owned());
     }
     fixture.playground.check().await.unwrap();

@@ -55,7 +55,7 @@ impl Add {
         let context = Context {
             address: addresses.next(),
             addresses: addresses.collect(),
-            ca: Some(read(&self.ca_file)?),
+            ca: Some(read_file(&self.ca_file)?),
             token: Some(RedactedString::new(&token)),
             ..Context::default()
         };
@@ -76,7 +76,7 @@ impl Add {
     }
 }
 
-fn read(path: &PathBuf) -> Result<String, Failure> {
+fn read_file(path: &PathBuf) -> Result<String, Failure> {
     fs::read_to_string(path).map_err(|source| Failure::Read {
         path: path.clone(),
         source,

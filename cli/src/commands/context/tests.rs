@@ -11,7 +11,7 @@ contexts:
   east: {address: \"https://127.0.0.21:5682\", ca: PEM}
 ";
 
-fn file() -> (tempfile::TempDir, impl Fn() -> FileFlag) {
+fn context_file() -> (tempfile::TempDir, impl Fn() -> FileFlag) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("context.yaml");
     fs::write(&path, TWO_CONTEXTS).unwrap();
@@ -23,7 +23,7 @@ fn file() -> (tempfile::TempDir, impl Fn() -> FileFlag) {
 
 #[test]
 fn list_marks_current_context() {
-    let (_dir, flag) = file();
+    let (_dir, flag) = context_file();
     let text = list::List { file: flag() }.run().unwrap();
     assert_eq!(
         text,
@@ -33,23 +33,23 @@ fn list_marks_current_context() {
 
 #[test]
 fn use_switches_context_and_rejects_unknown_name() {
-    let (_dir, flag) = file();
-    let choose = |name: &str| {
+    let (_dir, flag) = context_file();
+    let use_context = |name: &str| {
         switch::Use {
             name: name.to_owned(),
             file: flag(),
         }
         .run()
     };
-    choose("east").unwrap();
+    use_context("east").unwrap();
     assert_eq!(flag().load().unwrap().1.current.as_deref(), Some("east"));
-    let error = choose("west").unwrap_err().to_string();
+    let error = use_context("west").unwrap_err().to_string();
     assert!(error.contains("demo, east"), "{error}");
 }
 
 #[test]
 fn show_hides_token() {
-    let (_dir, flag) = file();
+    let (_dir, flag) = context_file();
     let show = show::Show {
         name: None,
         file: flag(),
@@ -63,7 +63,7 @@ fn show_hides_token() {
 
 #[test]
 fn context_can_be_added_renamed_and_deleted() {
-    let (dir, flag) = file();
+    let (dir, flag) = context_file();
     let (ca, token) = (dir.path().join("ca.crt"), dir.path().join("jo.token"));
     fs::write(&ca, "PEM").unwrap();
     let generated = rcgen::generate_simple_self_signed(vec!["a".to_owned()]).unwrap();

@@ -16,82 +16,82 @@ const ROUNDS: usize = 20;
 
 /// Injects each failure in turn and verifies the gateways' responses.
 pub(super) async fn check(
-    deployment: &Playground,
+    playground: &Playground,
     progress: &SharedProgress,
 ) -> Result<(), PlaygroundError> {
     progress.step("sending requests through both gateways");
-    verify_all_gateways(deployment, None).await?;
+    verify_all_gateways(playground, None).await?;
 
-    let [first, second] = two_zones(deployment)?;
+    let [first, second] = two_zones(playground)?;
     progress.step(&format!(
         "calling a service in zone {second} from zone {first}"
     ));
-    let cross_zone = CrossZoneCheck::start(deployment, [first, second]).await?;
-    cross_zone.verify_cross_zone(deployment).await?;
+    let cross_zone = CrossZoneCheck::start(playground, [first, second]).await?;
+    cross_zone.verify_cross_zone(playground).await?;
     progress.step("calling another mesh's gateway over mTLS");
-    cross_zone.verify_cross_mesh(deployment).await?;
+    cross_zone.verify_cross_mesh(playground).await?;
 
     progress.step("adding a response header to the route");
-    update_route(deployment, "one").await?;
+    update_route(playground, "one").await?;
 
-    let leader = deployment.leader().await?;
+    let leader = playground.leader().await?;
     progress.step(&format!(
         "killing the leader, {}, with SIGKILL",
-        deployment.global(leader)?.name()
+        playground.global(leader)?.name()
     ));
-    deployment.global(leader)?.kill9().await;
-    verify_all_gateways(deployment, Some("one")).await?;
+    playground.global(leader)?.kill9().await;
+    verify_all_gateways(playground, Some("one")).await?;
 
     progress.step("changing the route with two of three nodes running");
-    update_route(deployment, "two").await?;
+    update_route(playground, "two").await?;
 
     progress.step("stopping all global nodes");
-    for server in deployment.globals() {
+    for server in playground.globals() {
         server.stop().await;
     }
-    verify_all_gateways(deployment, Some("two")).await?;
-    cross_zone.verify_cross_zone(deployment).await?;
-    cross_zone.verify_cross_mesh(deployment).await?;
+    verify_all_gateways(playground, Some("two")).await?;
+    cross_zone.verify_cross_zone(playground).await?;
+    cross_zone.verify_cross_mesh(playground).await?;
     cross_zone.stop().await;
 
-    let [restarted, _] = two_zones(deployment)?;
+    let [restarted, _] = two_zones(playground)?;
     progress.step(&format!(
         "restarting zone {restarted} while the global is down"
     ));
-    deployment.zone(restarted)?.control_plane.restart().await?;
-    deployment.zone_ready(restarted).await?;
-    verify_all_gateways(deployment, Some("two")).await?;
+    playground.zone(restarted)?.control_plane.restart().await?;
+    playground.wait_zone_ready(restarted).await?;
+    verify_all_gateways(playground, Some("two")).await?;
 
-    let [_, other] = two_zones(deployment)?;
+    let [_, other] = two_zones(playground)?;
     for zone in [restarted, other] {
         progress.step(&format!(
             "restarting Envoy in zone {zone} while the global is down"
         ));
-        let gateway = deployment.gateway(zone)?;
+        let gateway = playground.gateway(zone)?;
         gateway.kill9().await;
         gateway.start().await?;
-        wait_for_gateway(deployment, zone, Some("two")).await?;
+        wait_for_gateway(playground, zone, Some("two")).await?;
     }
-    verify_all_gateways(deployment, Some("two")).await?;
+    verify_all_gateways(playground, Some("two")).await?;
 
     progress
         .step("restarting the global and verifying that state is preserved and changes propagate");
-    for server in deployment.globals() {
+    for server in playground.globals() {
         server.start().await?;
     }
-    for index in 0..deployment.globals().len() {
-        deployment.global_ready(index).await?;
+    for index in 0..playground.globals().len() {
+        playground.wait_global_ready(index).await?;
     }
-    verify_all_gateways(deployment, Some("two")).await?;
+    verify_all_gateways(playground, Some("two")).await?;
     // `--wait` skips zones that have not reconnected yet.
-    wait_until_synced(deployment).await?;
-    update_route(deployment, "three").await?;
-    wait_until_synced(deployment).await?;
-    deployment.check().await
+    wait_until_synced(playground).await?;
+    update_route(playground, "three").await?;
+    wait_until_synced(playground).await?;
+    playground.check().await
 }
 
-fn two_zones(deployment: &Playground) -> Result<[&str; 2], PlaygroundError> {
-    match deployment.zones() {
+fn two_zones(playground: &Playground) -> Result<[&str; 2], PlaygroundError> {
+    match playground.zones() {
         [first, second, ..] => Ok([first.control_plane.name(), second.control_plane.name()]),
         _ => Err(PlaygroundError::Unexpected(
             "the check needs two zones".to_owned(),
@@ -100,14 +100,14 @@ fn two_zones(deployment: &Playground) -> Result<[&str; 2], PlaygroundError> {
 }
 
 /// Applies the route with a new header value and verifies it in every zone.
-async fn update_route(deployment: &Playground, value: &str) -> Result<(), PlaygroundError> {
-    deployment
+async fn update_route(playground: &Playground, value: &str) -> Result<(), PlaygroundError> {
+    playground
         .apply_and_wait(&route_with_header(HEADER, value))
         .await?;
-    for zone in deployment.zones() {
+    for zone in playground.zones() {
         let name = zone.control_plane.name();
         // `--wait` reported the change as served, so the first response must include it.
-        let response = deployment
+        let response = playground
             .request(name, "/")
             .await
             .map_err(PlaygroundError::Unexpected)?;
@@ -118,13 +118,13 @@ async fn update_route(deployment: &Playground, value: &str) -> Result<(), Playgr
 
 /// Verifies repeatedly that every gateway returns the expected response.
 async fn verify_all_gateways(
-    deployment: &Playground,
+    playground: &Playground,
     value: Option<&str>,
 ) -> Result<(), PlaygroundError> {
     for _ in 0..ROUNDS {
-        for zone in deployment.zones() {
+        for zone in playground.zones() {
             let name = zone.control_plane.name();
-            let response = deployment
+            let response = playground
                 .request(name, "/")
                 .await
                 .map_err(PlaygroundError::Unexpected)?;
@@ -136,13 +136,13 @@ async fn verify_all_gateways(
 
 /// Waits until a restarted gateway returns the expected response.
 async fn wait_for_gateway(
-    deployment: &Playground,
+    playground: &Playground,
     zone: &str,
     value: Option<&str>,
 ) -> Result<(), PlaygroundError> {
     let description = format!("the gateway in zone {zone} responds again");
     wait_until(&description, DEADLINE, || async {
-        let response = deployment.request(zone, "/").await?;
+        let response = playground.request(zone, "/").await?;
         verify_response(zone, &response, value)
     })
     .await
@@ -153,12 +153,13 @@ fn verify_response(
     response: &ProbeResponse,
     value: Option<&str>,
 ) -> Result<(), String> {
-    let found = response.header(HEADER);
-    if response.status.is_success() && response.body == zone && found == value.unwrap_or_default() {
+    let actual = response.header(HEADER);
+    if response.status.is_success() && response.body == zone && actual == value.unwrap_or_default()
+    {
         return Ok(());
     }
     Err(format!(
-        "the gateway in zone {zone} returned {} {:?} with {HEADER} {found:?}, expected {zone:?} with {:?}",
+        "the gateway in zone {zone} returned {} {:?} with {HEADER} {actual:?}, expected {zone:?} with {:?}",
         response.status,
         response.body,
         value.unwrap_or_default()
@@ -167,16 +168,16 @@ fn verify_response(
 
 /// Waits until every zone is connected and every gateway has acknowledged its configuration, then
 /// returns the status.
-pub(super) async fn wait_until_synced(deployment: &Playground) -> Result<Status, PlaygroundError> {
+pub(super) async fn wait_until_synced(playground: &Playground) -> Result<Status, PlaygroundError> {
     wait_until(
         "every gateway has acknowledged its configuration",
         DEADLINE,
         || async {
-            let status = deployment
+            let status = playground
                 .status()
                 .await
                 .map_err(|error| error.to_string())?;
-            for zone in deployment.zones() {
+            for zone in playground.zones() {
                 let name = zone.control_plane.name();
                 let reported = status
                     .zones

@@ -73,15 +73,15 @@ pub(super) struct CrossZoneCheck {
 impl CrossZoneCheck {
     /// Starts the proxies in the two zones.
     pub(super) async fn start(
-        deployment: &Playground,
+        playground: &Playground,
         [local, remote]: [&str; 2],
     ) -> Result<Self, PlaygroundError> {
         let address = |zone: &str| {
-            let index = deployment.zone(zone)?.index;
-            Ok::<_, PlaygroundError>(deployment.layout().zone_address(index).to_string())
+            let index = playground.zone(zone)?.index;
+            Ok::<_, PlaygroundError>(playground.layout().zone_address(index).to_string())
         };
         let (local_ip, remote_ip) = (address(local)?, address(remote)?);
-        deployment.apply(MESHES).await?;
+        playground.apply(MESHES).await?;
         let documents = [
             (remote, "ingress", INGRESS),
             (remote, "shelf", BACKEND),
@@ -93,7 +93,7 @@ impl CrossZoneCheck {
             let document = document
                 .replace("REMOTE_IP", &remote_ip)
                 .replace("LOCAL_IP", &local_ip);
-            proxies.push(deployment.proxy(zone, name, &document).await?);
+            proxies.push(playground.proxy(zone, name, &document).await?);
         }
         Ok(Self {
             proxies,
@@ -106,10 +106,10 @@ impl CrossZoneCheck {
     /// Verifies that a service in the remote zone responds through its zone ingress.
     pub(super) async fn verify_cross_zone(
         &self,
-        deployment: &Playground,
+        playground: &Playground,
     ) -> Result<(), PlaygroundError> {
         self.verify(
-            deployment,
+            playground,
             "the service in the remote zone responds",
             &self.cross_zone_url,
         )
@@ -119,10 +119,10 @@ impl CrossZoneCheck {
     /// Verifies that an application can reach another mesh's gateway.
     pub(super) async fn verify_cross_mesh(
         &self,
-        deployment: &Playground,
+        playground: &Playground,
     ) -> Result<(), PlaygroundError> {
         self.verify(
-            deployment,
+            playground,
             "the cross-mesh gateway responds",
             &self.cross_mesh_url,
         )
@@ -131,12 +131,12 @@ impl CrossZoneCheck {
 
     async fn verify(
         &self,
-        deployment: &Playground,
+        playground: &Playground,
         description: &str,
         url: &str,
     ) -> Result<(), PlaygroundError> {
         wait_until(description, DEADLINE, || async {
-            let response = deployment.probe().get(url, Some("shop.mesh")).await?;
+            let response = playground.probe().get(url, Some("shop.mesh")).await?;
             let ok = response.status.is_success() && response.body == self.remote_zone;
             ok.then_some(())
                 .ok_or_else(|| format!("{} {:?}", response.status, response.body))

@@ -11,11 +11,11 @@ use crate::commands::connect;
 use crate::error::{Exit, Failure};
 use crate::output::error::warn;
 use crate::output::{Terminal, print};
-use torii_agent::{ProxyType, StartingProxy, parse_variable, read};
+use torii_agent::{ProxyType, StartingProxy, parse_variable, read_input};
 use torii_client::context::ConnectionFlags;
 use torii_runtime::duration::DurationArg;
 
-use super::{group_by_key, tag};
+use super::{group_by_key, parse_tag};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -68,7 +68,7 @@ pub(super) struct DataplaneToken {
     mesh: String,
 
     /// Tag that the Dataplane must have; repeat a key to allow more values
-    #[arg(long = "tag", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = tag)]
+    #[arg(long = "tag", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = parse_tag)]
     tags: Vec<(String, String)>,
 
     /// Token lifetime, e.g. 720h or 30d
@@ -83,7 +83,7 @@ impl DataplaneToken {
     pub(super) async fn run(mut self, terminal: Terminal) -> Result<Exit, Failure> {
         if let Some(file) = &self.dataplane_file {
             let variables: BTreeMap<String, String> = self.variables.iter().cloned().collect();
-            let text = read("--dataplane-file", file)?;
+            let text = read_input("--dataplane-file", file)?;
             let proxy = StartingProxy::parse(&text, &file.display().to_string(), &variables)?;
             if proxy.proxy_type != ProxyType::Dataplane {
                 let scope = proxy.proxy_type.as_str();

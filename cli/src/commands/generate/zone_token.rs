@@ -20,7 +20,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub(super) struct ZoneToken {
     /// Zone that the token is valid for
-    #[arg(long, value_name = "ZONE", value_parser = zone_name)]
+    #[arg(long, value_name = "ZONE", value_parser = parse_zone_name)]
     zone: String,
 
     /// Components that can use the token
@@ -42,7 +42,7 @@ pub(super) struct ZoneToken {
 }
 
 /// Validates a zone name.
-fn zone_name(text: &str) -> Result<String, ZoneConfigError> {
+fn parse_zone_name(text: &str) -> Result<String, ZoneConfigError> {
     match is_zone_name(text) {
         true => Ok(text.to_owned()),
         false => Err(ZoneConfigError::InvalidName(text.to_owned())),

@@ -30,7 +30,7 @@ const fn column(header: &'static str, value: fn(&Value) -> String) -> Column {
     }
 }
 
-const fn wide(header: &'static str, value: fn(&Value) -> String) -> Column {
+const fn wide_column(header: &'static str, value: fn(&Value) -> String) -> Column {
     Column {
         header,
         wide: true,
@@ -48,17 +48,24 @@ fn columns(kind: &str) -> &'static [Column] {
                     column("ADDRESS", |dataplane| {
                         text(&dataplane["networking"]["address"])
                     }),
-                    wide("TAGS", |dataplane| all_tags(dataplane).join(" ")),
+                    wide_column("TAGS", |dataplane| all_tags(dataplane).join(" ")),
                 ]
             }
         }
-        "MeshGateway" => &const { [column("LISTENERS", listeners), wide("SELECTORS", selectors)] },
+        "MeshGateway" => {
+            &const {
+                [
+                    column("LISTENERS", listeners),
+                    wide_column("SELECTORS", selectors),
+                ]
+            }
+        }
         "MeshGatewayRoute" => {
             &const {
                 [
                     column("HOSTS", hosts),
                     column("RULES", rules),
-                    wide("SELECTORS", selectors),
+                    wide_column("SELECTORS", selectors),
                 ]
             }
         }
@@ -78,7 +85,7 @@ fn columns(kind: &str) -> &'static [Column] {
 }
 
 /// Renders resources of one kind as a table.
-pub(super) fn table(
+pub(super) fn render_table(
     kind: &Descriptor,
     resources: &[Value],
     is_wide: bool,
@@ -94,8 +101,8 @@ pub(super) fn table(
     };
     headers.extend(kind_columns().map(|column| column.header));
     headers.push("AGE");
-    let secrets = kind.access == Access::Admin;
-    if secrets {
+    let is_secret = kind.access == Access::Admin;
+    if is_secret {
         headers.push("EXPIRES IN");
     }
     let has_zones = resources.iter().any(|resource| resource[ZONES].is_array());
@@ -111,7 +118,7 @@ pub(super) fn table(
         cells.push(text(&resource["name"]));
         cells.extend(kind_columns().map(|column| (column.value)(resource)));
         cells.push(since(&text(&resource["creationTime"]), now));
-        if secrets {
+        if is_secret {
             cells.push(certificate_validity(resource, now));
         }
         if has_zones {
@@ -199,7 +206,7 @@ fn all_tags(dataplane: &Value) -> Vec<String> {
     let networking = &dataplane["networking"];
     let mut tags: Vec<String> = items(&networking["inbound"])
         .chain([&networking["gateway"]])
-        .filter_map(|part| part["tags"].as_object())
+        .filter_map(|section| section["tags"].as_object())
         .flatten()
         .map(|(key, value)| format!("{key}={}", text(value)))
         .collect();
@@ -217,7 +224,7 @@ mod tests {
 
     fn render(name: &str, resource: Value, is_wide: bool) -> String {
         let now = "2026-03-01T12:00:00Z".parse().unwrap();
-        table(kind_arg::find(name).unwrap(), &[resource], is_wide, now)
+        render_table(kind_arg::find(name).unwrap(), &[resource], is_wide, now)
     }
 
     #[test]

@@ -38,7 +38,7 @@ pub(super) async fn show(
         }
     }
     match format {
-        OutputFormat::Table => tables(&list)?,
+        OutputFormat::Table => print_tables(&list)?,
         format => print_document(&list, format)?,
     }
     Ok(Exit::Success)
@@ -59,15 +59,15 @@ fn retain_mesh(mesh: &str, list: &mut HostnameList) {
         .retain_mut(|unassigned| retain_visible(&mut unassigned.meshes));
 }
 
-fn tables(list: &HostnameList) -> Result<(), Failure> {
+fn print_tables(list: &HostnameList) -> Result<(), Failure> {
     let mut assigned = TextTable::new(
         &["HOSTNAME", "ADDRESS", "PORT", "TARGET", "VISIBLE IN"],
         false,
     );
     for name in &list.names {
-        let address = address(name);
+        let address = format_addresses(name);
         for port in &name.ports {
-            let (number, meshes) = (port.port.to_string(), meshes(&port.meshes));
+            let (number, meshes) = (port.port.to_string(), format_meshes(&port.meshes));
             assigned.plain_row([
                 name.name.as_str(),
                 &address,
@@ -93,7 +93,7 @@ fn tables(list: &HostnameList) -> Result<(), Failure> {
             0 => "-".to_owned(),
             port => port.to_string(),
         };
-        let meshes = meshes(&entry.meshes);
+        let meshes = format_meshes(&entry.meshes);
         unassigned.plain_row([
             entry.name.as_str(),
             &number,
@@ -105,7 +105,7 @@ fn tables(list: &HostnameList) -> Result<(), Failure> {
     print(&format!("\n{}", unassigned.render()))
 }
 
-fn address(name: &HostnameEntry) -> String {
+fn format_addresses(name: &HostnameEntry) -> String {
     let current = |v4: bool| name.addresses.iter().find(|entry| entry.is_ipv4() == v4);
     let current: Vec<_> = [current(true), current(false)]
         .into_iter()
@@ -121,7 +121,7 @@ fn address(name: &HostnameEntry) -> String {
     }
 }
 
-fn meshes(meshes: &[String]) -> String {
+fn format_meshes(meshes: &[String]) -> String {
     match meshes.len().saturating_sub(MAX_MESHES) {
         0 => meshes.join(","),
         more => format!("{} and {more} more", meshes[..MAX_MESHES].join(",")),

@@ -87,18 +87,18 @@ impl CaCommand {
         // Connected clients update within moments, so force only after the timeout.
         let force = || self.force && started.elapsed() >= timeout;
         let limit = if self.force { timeout * 2 } else { timeout };
-        let mut step = None;
+        let mut phase = None;
         loop {
             // Reconnect each time to pick up the trust bundle that the previous request stored.
             let client = connect(&self.connection, terminal)?;
             let request = CaRotationRequest {
-                begin: step.is_none(),
+                begin: phase.is_none(),
                 force: force(),
                 assume_trusted: self.assume_trusted.clone(),
             };
             let status = client.advance_ca_rotation(request).await?;
-            if status.phase != step {
-                step = status.phase;
+            if status.phase != phase {
+                phase = status.phase;
                 error::note(describe_phase(status.phase), terminal);
             }
             if status.phase == Some(CaRotationPhase::Complete) {
@@ -116,8 +116,8 @@ impl CaCommand {
     }
 }
 
-const fn describe_phase(step: Option<CaRotationPhase>) -> &'static str {
-    match step {
+const fn describe_phase(phase: Option<CaRotationPhase>) -> &'static str {
+    match phase {
         None => "the cluster uses its initial CA",
         Some(CaRotationPhase::Trust) => "distributing the new CA to clients",
         Some(CaRotationPhase::Reissue) => "switching nodes to certificates from the new CA",
@@ -138,9 +138,9 @@ fn render_blockers(status: &CaStatus) -> String {
     let nodes = status.nodes.iter().map(|node| {
         format!("node {node} is not ready; start it, or remove it with `torii global members remove` if it is permanently lost")
     });
-    let others = status.pending_clients.iter().cloned();
+    let clients = status.pending_clients.iter().cloned();
     nodes
-        .chain(others)
+        .chain(clients)
         .map(|line| format!("  {line}\n"))
         .collect()
 }

@@ -72,7 +72,7 @@ impl Init {
                 .map_err(|error| Failure::Other(error.to_string()))?;
             let port = torii_global::config::API_PORT;
             let context =
-                initial_context::context(&admin.addresses, port, &admin.ca_pem, &admin.token);
+                initial_context::build(&admin.addresses, port, &admin.ca_pem, &admin.token);
             file.contexts.insert(name.clone(), context);
             file.current = Some(name.clone());
             Ok::<_, Failure>(name)
@@ -153,17 +153,17 @@ mod tests {
     #[test]
     fn second_context_is_named_after_output_dir() {
         let mut file = ContextFile::default();
-        let mut take = |requested| {
+        let mut add_context = |requested| {
             let name = new_context_name(requested, Path::new("/tmp/cluster"), &file)?;
             file.contexts
                 .insert(name.clone(), torii_client::context::Context::default());
             Some(name)
         };
-        assert_eq!(take(None).as_deref(), Some("global"));
-        assert_eq!(take(Some("global")), None);
-        assert_eq!(take(None).as_deref(), Some("cluster"));
-        assert_eq!(take(None), None);
-        assert_eq!(take(Some("two")).as_deref(), Some("two"));
+        assert_eq!(add_context(None).as_deref(), Some("global"));
+        assert_eq!(add_context(Some("global")), None);
+        assert_eq!(add_context(None).as_deref(), Some("cluster"));
+        assert_eq!(add_context(None), None);
+        assert_eq!(add_context(Some("two")).as_deref(), Some("two"));
     }
 
     #[tokio::test]

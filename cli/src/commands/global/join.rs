@@ -22,7 +22,7 @@ pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
         return Ok(());
     };
     if NodeDir::exists(&dir) {
-        tracing::info!(folder = %dir.display(), "node directory exists; skipping join");
+        tracing::info!(dir = %dir.display(), "node directory exists; skipping join");
         let token = std::fs::read_to_string(file).unwrap_or_default();
         let existing = NodeDir::read(&dir).map_err(|error| Failure::Other(error.to_string()))?;
         ensure_same_node(&token, &existing.cluster.name, &config.data_dir)?;
@@ -38,7 +38,10 @@ pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
     let to_failure = |error: &dyn std::fmt::Display| Failure::Other(error.to_string());
     let joining = JoiningNode::new(&token).map_err(|error| to_failure(&error))?;
     let address = joining.address();
-    if config.address.is_some_and(|given| given != address) {
+    if config
+        .address
+        .is_some_and(|configured| configured != address)
+    {
         return Err(Failure::Usage(format!(
             "--address: the token was issued for {address}; remove the flag, or issue a token for the other address"
         )));
@@ -54,7 +57,7 @@ pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
     joining
         .write_node_dir(response, &dir, &config.store_dir())
         .map_err(|error| to_failure(&error))?;
-    tracing::info!(%peer, folder = %dir.display(), "joined the cluster and received a node certificate");
+    tracing::info!(%peer, dir = %dir.display(), "joined the cluster and received a node certificate");
     Ok(())
 }
 
@@ -74,10 +77,10 @@ fn ensure_same_node(token: &str, existing: &str, data_dir: &Path) -> Result<(), 
 
 /// Returns the REST API URL for `HOST[:PORT]`.
 fn api_url(peer: &str) -> Result<Uri, Failure> {
-    let port = |text: &str| text.parse::<u16>().is_ok();
+    let is_port = |text: &str| text.parse::<u16>().is_ok();
     let authority = match peer.parse::<IpAddr>() {
         Ok(IpAddr::V6(address)) => format!("[{address}]:{API_PORT}"),
-        Err(_) if peer.rsplit(':').next().is_some_and(port) => peer.to_owned(),
+        Err(_) if peer.rsplit(':').next().is_some_and(is_port) => peer.to_owned(),
         Ok(IpAddr::V4(_)) | Err(_) => format!("{peer}:{API_PORT}"),
     };
     let uri = Uri::builder()
@@ -121,14 +124,14 @@ mod tests {
 
     #[test]
     fn api_url_defaults_to_rest_port() {
-        for (given, expected) in [
+        for (peer, expected) in [
             ("10.0.0.1", "https://10.0.0.1:5682/"),
             ("10.0.0.1:7000", "https://10.0.0.1:7000/"),
             ("a.example.com", "https://a.example.com:5682/"),
             ("::1", "https://[::1]:5682/"),
             ("[::1]:7000", "https://[::1]:7000/"),
         ] {
-            assert_eq!(api_url(given).unwrap().to_string(), expected);
+            assert_eq!(api_url(peer).unwrap().to_string(), expected);
         }
         assert!(api_url("https://a").is_err());
     }

@@ -97,7 +97,7 @@ impl Members {
             None => {
                 let list = connect(&self.connection, terminal)?.members().await?;
                 match self.output {
-                    OutputFormat::Table => print(&table(&list, terminal.color_stdout))?,
+                    OutputFormat::Table => print(&render_table(&list, terminal.color_stdout))?,
                     format => print_document(&list, format)?,
                 }
             }
@@ -141,7 +141,7 @@ impl Add {
     }
 }
 
-fn table(list: &MemberList, color: bool) -> String {
+fn render_table(list: &MemberList, color: bool) -> String {
     let mut output = TextTable::new(&["NAME", "ADDRESS", "ROLE", "REACHABLE", "LAG"], color);
     for member in &list.members {
         let role = match (member.leader, member.voter) {

@@ -42,7 +42,7 @@ impl Run {
         let (data_dir, port) = (config.data_dir.clone(), config.api_port);
         let on_first_start = |admin: &GlobalAdminCredentials| {
             let context =
-                initial_context::context(&admin.addresses, port, &admin.ca_pem, &admin.token);
+                initial_context::build(&admin.addresses, port, &admin.ca_pem, &admin.token);
             initial_context::save(&data_dir, self.server.context_file, "global", &context);
         };
         torii_global::run(config, shutdown.clone(), on_first_start)

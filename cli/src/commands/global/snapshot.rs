@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use torii_api::tokens::token_records::TokenRecord;
-use torii_global::restore::{RestoreCommitRequest, RestoreResponse, next_token};
+use torii_global::restore::{RestoreCommitRequest, RestoreResponse, admin_token_after_restore};
 use torii_resource::Revision;
 use torii_store::backup::{Backup, Header};
 use torii_store::{StoreKeyError, StoreKeys};
@@ -120,7 +120,7 @@ impl Snapshot {
         match self.command {
             SnapshotSubcommand::Save(save) => save.run(terminal).await,
             SnapshotSubcommand::Verify(verify) => {
-                let backup = read(&verify.file, verify.key_file.as_deref())?;
+                let backup = read_backup(&verify.file, verify.key_file.as_deref())?;
                 print(&describe(&backup.header))?;
                 Ok(Exit::Success)
             }
@@ -138,12 +138,12 @@ impl Save {
             )));
         }
         let client = connect(&self.connection, terminal)?.stale(self.stale);
-        let keys = keys(self.key_file.as_deref(), StoreKeys::open)?;
+        let keys = load_keys(self.key_file.as_deref(), StoreKeys::open)?;
         let mut bytes = Vec::new();
         client.save_backup(&mut bytes).await?;
         // Verify the download before saving it.
         let backup = Backup::read(&*bytes, None).map_err(|error| file_error(&self.file, &error))?;
-        write(&self.file, &backup, keys.as_ref()).map_err(|error| {
+        write_backup(&self.file, &backup, keys.as_ref()).map_err(|error| {
             Failure::Other(format!("failed to write {}: {error}", self.file.display()))
         })?;
         print(&describe(&Header {
@@ -162,7 +162,7 @@ impl Save {
 
 impl Restore {
     async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let backup = read(&self.file, self.key_file.as_deref())?;
+        let backup = read_backup(&self.file, self.key_file.as_deref())?;
         let client = connect(&self.connection, terminal)?;
         if !self.yes {
             return Err(Failure::Usage(format!(
@@ -170,8 +170,8 @@ impl Restore {
                 describe(&backup.header).trim_end()
             )));
         }
-        let current_token = client.credential().map(RedactedString::expose);
-        let token = next_token(&backup, current_token, Timestamp::now()).map_err(|error| {
+        let current_token = client.token().map(RedactedString::expose);
+        let token = admin_token_after_restore(&backup, current_token, Timestamp::now()).map_err(|error| {
             let file = self.file.display();
             Failure::Other(format!(
                 "{file}: restoring this backup would lock out all users: {error}; restore a different backup"
@@ -302,8 +302,8 @@ fn split(backup: Backup) -> Vec<Backup> {
     parts
 }
 
-fn read(path: &Path, key_file: Option<&Path>) -> Result<Backup, Failure> {
-    let keys = keys(key_file, StoreKeys::read)?;
+fn read_backup(path: &Path, key_file: Option<&Path>) -> Result<Backup, Failure> {
+    let keys = load_keys(key_file, StoreKeys::read)?;
     let file = File::open(path).map_err(|source| Failure::Read {
         path: path.to_owned(),
         source,
@@ -311,7 +311,7 @@ fn read(path: &Path, key_file: Option<&Path>) -> Result<Backup, Failure> {
     Backup::read(BufReader::new(file), keys.as_ref()).map_err(|error| file_error(path, &error))
 }
 
-fn keys(
+fn load_keys(
     file: Option<&Path>,
     read: impl Fn(&Path) -> Result<StoreKeys, StoreKeyError>,
 ) -> Result<Option<StoreKeys>, Failure> {
@@ -325,7 +325,7 @@ fn file_error(path: &Path, error: &dyn std::fmt::Display) -> Failure {
 
 /// Writes a new owner-only file atomically. The temporary file is created exclusively, so other
 /// users cannot open it even if they can write to the directory.
-fn write(path: &Path, backup: &Backup, keys: Option<&StoreKeys>) -> io::Result<()> {
+fn write_backup(path: &Path, backup: &Backup, keys: Option<&StoreKeys>) -> io::Result<()> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let name = format!("{}.", path.file_name().unwrap_or_default().display());
     let file = tempfile::Builder::new()
@@ -360,7 +360,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn write_never_reuses_existing_files() {
+    fn write_backup_never_reuses_existing_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
         let foreign = dir.path().join("backup.part");
@@ -376,13 +376,16 @@ mod tests {
             },
             resources: Vec::new(),
         };
-        write(&path, &backup, None).unwrap();
+        write_backup(&path, &backup, None).unwrap();
         assert_eq!(std::fs::read(&foreign).unwrap(), b"");
         // A file that another user created after the existence check is not overwritten.
-        assert!(write(&foreign, &backup, None).is_err());
+        assert!(write_backup(&foreign, &backup, None).is_err());
         assert_eq!(std::fs::read(&foreign).unwrap(), b"");
         let mode = path.metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(read(&path, None).unwrap().header.revision, Revision(1));
+        assert_eq!(
+            read_backup(&path, None).unwrap().header.revision,
+            Revision(1)
+        );
     }
 }

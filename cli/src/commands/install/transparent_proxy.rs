@@ -168,7 +168,7 @@ impl TransparentProxy {
     }
 
     fn redirect_config(&self, host: &HostInfo) -> Result<RedirectConfig, Failure> {
-        let proxy = user_id(&self.user).ok_or_else(|| {
+        let proxy_uid = user_id(&self.user).ok_or_else(|| {
             Failure::Other(format!(
                 "failed to install the transparent proxy: user {:?} not found; create it (`useradd --system \
                  {0}`), or choose another with --user",
@@ -183,7 +183,7 @@ impl TransparentProxy {
         };
         inbound_ports.extend(&self.exclude_inbound_ports);
         Ok(RedirectConfig {
-            proxy_uid: proxy,
+            proxy_uid,
             inbound_port: self.redirect_inbound.then_some(self.redirect_inbound_port),
             outbound_port: self.redirect_outbound_port,
             dns_port: self.redirect_dns_port,
@@ -251,11 +251,11 @@ mod tests {
             let config = args.install.redirect_config(&HostInfo::detect());
             config.ok().unwrap().exclusions.inbound_ports
         };
-        let spans = |text: &str| torii_transparent_proxy::parse_port_ranges(text).unwrap();
+        let port_ranges = |text: &str| torii_transparent_proxy::parse_port_ranges(text).unwrap();
         assert_eq!(
             excluded(&[]),
-            spans(&format!("{DEFAULT_EXCLUDED_PORTS},9902"))
+            port_ranges(&format!("{DEFAULT_EXCLUDED_PORTS},9902"))
         );
-        assert_eq!(excluded(&["--no-default-exclusions"]), spans("9902"));
+        assert_eq!(excluded(&["--no-default-exclusions"]), port_ranges("9902"));
     }
 }

@@ -58,11 +58,11 @@ fn propagation(zones: Vec<ReportedZone>) -> PropagationStatus {
 
 fn outcome(before: Vec<ReportedZone>, after: Vec<ReportedZone>, goal: WaitGoal) -> WaitOutcome {
     let timeout = DurationArg(Duration::from_secs(30));
-    let before = Baseline {
+    let baseline = Baseline {
         zones: before,
         ..Baseline::default()
     };
-    WaitOutcome::evaluate(&propagation(after), &before, goal, timeout, false)
+    WaitOutcome::evaluate(&propagation(after), &baseline, goal, timeout, false)
 }
 
 fn served() -> ReportedZone {
@@ -286,7 +286,7 @@ fn unreported_revision_is_not_served() {
         revision: 42,
         timeout: DurationArg(Duration::from_secs(30)),
         color: false,
-        before: Baseline::default(),
+        baseline: Baseline::default(),
         new_problems: Vec::new(),
         propagation: None,
     };
@@ -339,13 +339,13 @@ fn failures_describe_disconnected_and_rejected_proxies() {
 
 #[test]
 fn new_problems_excludes_baseline() {
-    let before = Baseline {
+    let baseline = Baseline {
         problems: vec![problem(Severity::Degraded)],
         ..Baseline::default()
     };
     let expired = problem(Severity::Notice);
     let current = vec![problem(Severity::Degraded), expired.clone()];
-    assert_eq!(before.new_problems(current), [expired]);
+    assert_eq!(baseline.new_problems(current), [expired]);
 }
 
 /// For example, the token can expire during the wait.
@@ -361,8 +361,8 @@ async fn failed_watch_exits_with_not_served() {
         origin: None,
     });
     let timeout = DurationArg(Duration::from_secs(30));
-    let (before, terminal) = (Baseline::default(), Terminal::detect());
-    let waited = wait(&client.unwrap(), 42, before, timeout, terminal).await;
+    let (baseline, terminal) = (Baseline::default(), Terminal::detect());
+    let waited = wait(&client.unwrap(), 42, baseline, timeout, terminal).await;
     let result = waited.finish(WaitGoal::Serve, false);
     assert_eq!(result.unwrap_err().exit().code(), 3);
 }

@@ -42,7 +42,7 @@ impl Run {
         let data_dir = config.data_dir.clone();
         let on_first_start = |admin: &ZoneAdminCredentials| {
             let context =
-                initial_context::context(&[admin.address], admin.port, &admin.ca_pem, &admin.token);
+                initial_context::build(&[admin.address], admin.port, &admin.ca_pem, &admin.token);
             initial_context::save(&data_dir, self.server.context_file, &admin.zone, &context);
         };
         torii_zone::run(config, shutdown.clone(), on_first_start)

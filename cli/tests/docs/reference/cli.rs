@@ -3,8 +3,8 @@
 use clap::{Args as _, Command};
 use torii_client::context::ConnectionFlags;
 
-use super::commands::{COLUMNS, rows, sections};
-use super::page::{check, table};
+use torii_testing::cli_reference::{COLUMNS, rows, sections};
+use torii_testing::reference_page::{check, table};
 
 const INTRODUCTION: &str = "\
 # CLI

@@ -5,8 +5,8 @@ use serde::de::DeserializeOwned;
 use torii_global::config::GlobalFlags;
 use torii_zone::config::ZoneFlags;
 
-use super::commands::{arguments, row, rows};
-use super::page::{check, code, table};
+use torii_testing::cli_reference::{arguments, row, rows};
+use torii_testing::reference_page::{check, code, table};
 
 const INTRODUCTION: &str = "\
 # Configuration

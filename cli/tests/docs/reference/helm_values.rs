@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::page::{check, code, escape, root, table};
+use torii_testing::reference_page::{check, code, escape, root, table};
 
 const INTRODUCTION: &str = "\
 # Helm values

@@ -2,7 +2,7 @@
 
 use torii_telemetry::catalog::{self, MetricCatalog};
 
-use super::page::{check, code, escape, table};
+use torii_testing::reference_page::{check, code, escape, table};
 
 const INTRODUCTION: &str = "\
 # Metrics
@@ -15,14 +15,14 @@ A metric appears once it has a value.";
 fn page_is_up_to_date() {
     let mut global = catalog::collect(torii_global::describe_metrics);
     let mut zone = catalog::collect(torii_zone::describe_metrics);
-    let mut both = global.clone();
-    both.retain(|name, _| zone.contains_key(name));
-    global.retain(|name, _| !both.contains_key(name));
-    zone.retain(|name, _| !both.contains_key(name));
+    let mut control_plane = global.clone();
+    control_plane.retain(|name, _| zone.contains_key(name));
+    global.retain(|name, _| !control_plane.contains_key(name));
+    zone.retain(|name, _| !control_plane.contains_key(name));
     let blocks = [
         INTRODUCTION.to_owned(),
         section("All processes", &catalog::common()),
-        section("Global and zone control planes", &both),
+        section("Global and zone control planes", &control_plane),
         section("Global control plane", &global),
         section("Zone control plane", &zone),
     ];

@@ -4,7 +4,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use torii_resource::kind::{Access, Descriptor, Scope};
 use torii_resource::registry::KINDS;
 
-use super::page::{check, code, table};
+use torii_testing::reference_page::{check, code, table};
 
 const INTRODUCTION: &str = "\
 # Resources

@@ -1,4 +1,4 @@
-//! Client test cases. Hosts under `example.com` resolve to the gateway. `site.yaml` configures its
+//! Client test cases. Hosts under `example.com` resolve to the gateway. `resources.yaml` configures its
 //! listeners, and the `services` module implements the backends.
 
 use super::client::Client::{self, Browser, Curl, Grpc, H2spec, Nginx, Python, WebSockets};

@@ -11,7 +11,7 @@ use super::fixture::ClientFixture;
 use crate::DEADLINE;
 
 /// Prelude for Python cases. Resolves every host under `example.com` to the gateway.
-const PYTHON: &str = "
+const PYTHON_PRELUDE: &str = "
 import os, socket, ssl
 gateway, ca = os.environ['GATEWAY'], os.environ['CA']
 tls = ssl.create_default_context(cafile=ca)
@@ -20,8 +20,8 @@ def getaddrinfo(host, *rest, **named):
     return resolve(gateway if str(host).endswith('.example.com') else host, *rest, **named)
 socket.getaddrinfo = getaddrinfo
 ";
-const WEBSOCKETS: &str = "from websockets.sync.client import connect\n";
-const GRPC: &str = "
+const WEBSOCKETS_PRELUDE: &str = "from websockets.sync.client import connect\n";
+const GRPC_PRELUDE: &str = "
 import grpc
 options = [('grpc.ssl_target_name_override', 'shop.example.com'), ('grpc.default_authority', 'shop.example.com:8443')]
 channel = grpc.secure_channel(gateway + ':8443', grpc.ssl_channel_credentials(open(ca, 'rb').read()), options)
@@ -87,8 +87,8 @@ impl Client {
                     shell
                 }
                 Self::Python => python_command("", case.script),
-                Self::WebSockets => python_command(WEBSOCKETS, case.script),
-                Self::Grpc => python_command(GRPC, case.script),
+                Self::WebSockets => python_command(WEBSOCKETS_PRELUDE, case.script),
+                Self::Grpc => python_command(GRPC_PRELUDE, case.script),
             };
             command.envs(fixture.environment()).stdin(Stdio::null());
             let output = tokio::time::timeout(DEADLINE, command.kill_on_drop(true).output());
@@ -107,7 +107,7 @@ impl Client {
 
 fn python_command(prelude: &str, script: &str) -> Command {
     let mut command = Command::new(python());
-    command.args(["-c", &[PYTHON, prelude, script].concat()]);
+    command.args(["-c", &[PYTHON_PRELUDE, prelude, script].concat()]);
     command
 }
 

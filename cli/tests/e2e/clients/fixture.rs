@@ -22,7 +22,7 @@ const CLIENTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/client
 
 /// The deployment and the clients' home directory.
 pub(super) struct ClientFixture {
-    site: Playground,
+    playground: Playground,
     /// The service that serves the browser's test page.
     pub(super) shop: WebService,
     home: TempDir,
@@ -36,28 +36,28 @@ impl ClientFixture {
         let mut options = with_envoy()?.nodes(1).zones(&["east"]);
         options.apps = false;
         options.zone_arguments = zone_arguments.iter().map(ToString::to_string).collect();
-        let site = Playground::start(options).await.unwrap();
-        let address = site.layout().zone_address(0);
+        let playground = Playground::start(options).await.unwrap();
+        let address = playground.layout().zone_address(0);
         let socket_address = |port| SocketAddr::from((address, port));
         let shop = WebService::start("shop", socket_address(7001)).await;
         WebService::start("blog", socket_address(7002)).await;
         WebService::start("greeter", socket_address(7003)).await;
-        services::chat(socket_address(7004)).await;
-        services::mail(socket_address(7005)).await;
-        services::database(socket_address(7006)).await;
+        services::start_chat(socket_address(7004)).await;
+        services::start_mail(socket_address(7005)).await;
+        services::start_database(socket_address(7006)).await;
         WebService::start_stoppable("leaver", socket_address(7007)).await;
         WebService::start("named", socket_address(7008)).await;
         WebService::start("bank", socket_address(7009)).await;
-        services::events(socket_address(7010)).await;
-        services::reject_uploads(socket_address(7012)).await;
-        services::counter(socket_address(7013)).await;
+        services::start_events(socket_address(7010)).await;
+        services::start_upload_rejecter(socket_address(7012)).await;
+        services::start_byte_counter(socket_address(7013)).await;
         delay_proxy::start(socket_address(7011), socket_address(7001)).await;
         delay_proxy::start(socket_address(DELAYED_PORT), socket_address(8080)).await;
         let fixture = Self {
             nginx: None,
             home: tempfile::tempdir().unwrap(),
             shop,
-            site,
+            playground,
         };
         for (name, service, port, protocol) in [
             ("shop", "shop", 7001, "http"),
@@ -87,19 +87,19 @@ impl ClientFixture {
                 .await;
         }
         let secret = fixture.prepare_home();
-        let documents = format!("{secret}---\n{}", include_str!("site.yaml"));
-        fixture.site.apply_and_wait(&documents).await.unwrap();
+        let documents = format!("{secret}---\n{}", include_str!("resources.yaml"));
+        fixture.playground.apply_and_wait(&documents).await.unwrap();
         Some(fixture.with_nginx())
     }
 
     pub(super) async fn stop(self) {
         drop(self.nginx);
-        self.site.stop().await;
+        self.playground.stop().await;
     }
 
     /// Returns the gateway's IP address.
     pub(super) fn address(&self) -> Ipv4Addr {
-        self.site.layout().zone_address(0)
+        self.playground.layout().zone_address(0)
     }
 
     /// Returns the environment variables for test case scripts.
@@ -120,7 +120,7 @@ impl ClientFixture {
     pub(super) fn key_hash(&self) -> String {
         let hash = "openssl x509 -in wild.crt -pubkey -noout | openssl pkey -pubin -outform der | openssl sha256 -binary \
                     | openssl base64";
-        self.run(hash).trim().to_owned()
+        self.run_shell(hash).trim().to_owned()
     }
 
     /// Registers `address` as an endpoint of `service`.
@@ -137,7 +137,7 @@ impl ClientFixture {
              tags: {{kuma.io/service: {service}, kuma.io/protocol: {protocol}}}}}]}}}}"
         );
         let applied = self
-            .site
+            .playground
             .torii_in("east", &["apply", "-f", "-"], &dataplane);
         applied.await.unwrap();
     }
@@ -153,7 +153,7 @@ impl ClientFixture {
             self.address()
         );
         fs::write(self.home.path().join(".curlrc"), settings).unwrap();
-        self.run(&format!(
+        self.run_shell(&format!(
             "sh '{}' wild '*.example.com' rsa",
             script.display()
         ))
@@ -179,7 +179,7 @@ impl ClientFixture {
         self
     }
 
-    fn run(&self, command: &str) -> String {
+    fn run_shell(&self, command: &str) -> String {
         let mut shell = Command::new("sh");
         let shell = shell.args(["-c", command]).current_dir(self.home.path());
         let output = shell.output().unwrap();

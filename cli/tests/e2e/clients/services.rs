@@ -236,7 +236,7 @@ fn ok_response(body: Bytes) -> Response<ResponseBody> {
 }
 
 /// Starts a WebSocket echo server that requires the RFC 6455 handshake. Other requests get a page.
-pub(super) async fn chat(address: SocketAddr) {
+pub(super) async fn start_chat(address: SocketAddr) {
     serve(address, |mut stream| async move {
         let _ = serve_websocket(&mut stream).await;
     })
@@ -301,7 +301,7 @@ async fn websocket_accept(key: &str) -> std::io::Result<String> {
 }
 
 /// Starts a server that sends one event per second, followed by a final line.
-pub(super) async fn events(address: SocketAddr) {
+pub(super) async fn start_events(address: SocketAddr) {
     serve(address, |mut stream| async move {
         let head =
             b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close\r\n\r\n";
@@ -323,7 +323,7 @@ pub(super) async fn events(address: SocketAddr) {
 }
 
 /// Starts a server that responds with 413 before it has read the request body.
-pub(super) async fn reject_uploads(address: SocketAddr) {
+pub(super) async fn start_upload_rejecter(address: SocketAddr) {
     serve(address, |mut stream| async move {
         let rejection = b"HTTP/1.1 413 Payload Too Large\r\ncontent-length: 9\r\n\r\ntoo large";
         let mut buffer = vec![0; 4096];
@@ -336,7 +336,7 @@ pub(super) async fn reject_uploads(address: SocketAddr) {
 }
 
 /// Starts a server that reads until EOF and replies with the number of bytes received.
-pub(super) async fn counter(address: SocketAddr) {
+pub(super) async fn start_byte_counter(address: SocketAddr) {
     serve(address, |mut stream| async move {
         let mut received = Vec::new();
         if stream.read_to_end(&mut received).await.is_ok() {
@@ -348,7 +348,7 @@ pub(super) async fn counter(address: SocketAddr) {
 }
 
 /// Starts an SMTP server that sends a greeting and accepts every command.
-pub(super) async fn mail(address: SocketAddr) {
+pub(super) async fn start_mail(address: SocketAddr) {
     serve(address, |stream| async move {
         let mut stream = BufReader::new(stream);
         let mut written = stream.write_all(b"220 mail is ready\r\n").await;
@@ -361,7 +361,7 @@ pub(super) async fn mail(address: SocketAddr) {
 }
 
 /// Starts a server that sends a MySQL handshake and waits for a reply.
-pub(super) async fn database(address: SocketAddr) {
+pub(super) async fn start_database(address: SocketAddr) {
     serve(address, |mut stream| async move {
         if stream.write_all(MYSQL_HANDSHAKE).await.is_ok() {
             let _ = stream.read_u8().await;

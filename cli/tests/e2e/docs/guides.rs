@@ -6,7 +6,7 @@
 use torii_local::{Playground, PlaygroundOptions};
 
 use crate::examples::runner::ExampleRunner;
-use crate::examples::stop_site;
+use crate::examples::stop_playground;
 use crate::transparent_proxy::{rerun_in_namespace, supports_namespaces};
 use crate::with_envoy;
 
@@ -71,25 +71,25 @@ guides! {
 /// root.
 #[tokio::test(flavor = "multi_thread")]
 async fn transparent_proxy() {
-    const INSIDE: &str = "TORII_TEST_DOCS_INSIDE";
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_DOCS_INSIDE";
     let Some(options) = with_envoy() else { return };
-    if std::env::var_os(INSIDE).is_some() {
+    if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
         run_guide(TRANSPARENT_PROXY_PAGE, one_zone(options)).await;
     } else if supports_namespaces() {
         let envoy = options.envoy.unwrap();
-        rerun_in_namespace("docs::guides::transparent_proxy", INSIDE, &envoy);
+        rerun_in_namespace("docs::guides::transparent_proxy", IN_NAMESPACE_ENV, &envoy);
     }
 }
 
 async fn run_guide(page: &str, options: PlaygroundOptions) {
     let envoy = options.envoy.clone().unwrap();
-    let site = Playground::start(options).await.unwrap();
-    let mut runner = ExampleRunner::new(&site, &envoy);
+    let playground = Playground::start(options).await.unwrap();
+    let mut runner = ExampleRunner::new(&playground, &envoy);
     if page == TRANSPARENT_PROXY_PAGE {
         runner.install_fake_sudo();
     }
     runner.run_page(page).await;
-    stop_site(site, runner).await;
+    stop_playground(playground, runner).await;
 }
 
 fn full_demo(options: PlaygroundOptions) -> PlaygroundOptions {

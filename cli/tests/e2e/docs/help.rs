@@ -37,13 +37,13 @@ pub(super) async fn run_zone_example_on_same_host(envoy: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_example_on_own_host_works_as_printed() {
     const NAME: &str = "docs::help::zone_example_on_own_host_works_as_printed";
-    const INSIDE: &str = "TORII_TEST_DOCS_INSIDE";
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_DOCS_INSIDE";
     let Some(envoy) = torii_testing::envoy() else {
         return;
     };
-    if std::env::var_os(INSIDE).is_none() {
+    if std::env::var_os(IN_NAMESPACE_ENV).is_none() {
         if supports_namespaces() {
-            rerun_in_namespace(NAME, INSIDE, &envoy);
+            rerun_in_namespace(NAME, IN_NAMESPACE_ENV, &envoy);
         }
         return;
     }
@@ -71,8 +71,6 @@ async fn run_section(runner: &mut ExampleRunner, help: &str, heading: &str) {
         .skip_while(|line| !line.starts_with(heading))
         .skip(1)
         .take_while(|line| !line.is_empty() && !line.ends_with(':'))
-        // A description can follow in a second column.
-        .map(|line| line.split("  ").next().unwrap())
         .collect();
     assert!(!commands.is_empty(), "no commands below {heading}: {help}");
     for command in commands {

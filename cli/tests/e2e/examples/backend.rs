@@ -46,7 +46,7 @@ impl RecordingBackend {
 }
 
 /// Starts a gRPC server that echoes the request body, followed by an OK status trailer.
-pub(super) async fn grpc(address: SocketAddr) {
+pub(super) async fn start_grpc(address: SocketAddr) {
     let listener = TcpListener::bind(address).await.unwrap();
     let handler = async |request: Request<Incoming>| {
         assert_eq!(request.version(), Version::HTTP_2);
@@ -73,7 +73,7 @@ pub(super) async fn grpc(address: SocketAddr) {
 }
 
 /// Starts a WebSocket server that echoes all bytes.
-pub(super) async fn websocket(address: SocketAddr) {
+pub(super) async fn start_websocket(address: SocketAddr) {
     let listener = TcpListener::bind(address).await.unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {

@@ -11,7 +11,7 @@ use torii_local::{Playground, wait_until};
 
 use super::runner::ExampleRunner;
 use super::tls::Connection;
-use super::{start_site, stop_site};
+use super::{start_playground, stop_playground};
 use crate::DEADLINE;
 
 const SHOP: &str = "shop.example.com";
@@ -19,15 +19,15 @@ const BLOG: &str = "blog.example.com";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificate_updates_do_not_disrupt_traffic() {
-    let Some((site, mut runner)) = start_site().await else {
+    let Some((playground, mut runner)) = start_playground().await else {
         return;
     };
     runner.run_example("https").await;
-    let gateway = SocketAddr::from((site.layout().zone_address(0), 8443));
+    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8443));
     check_rotation_fails_no_requests(gateway, &runner).await;
-    check_invalid_certificate_keeps_last_known_good(gateway, &site, &runner).await;
-    check_inline_certificates(gateway, &site, &runner).await;
-    stop_site(site, runner).await;
+    check_invalid_certificate_keeps_last_known_good(gateway, &playground, &runner).await;
+    check_inline_certificates(gateway, &playground, &runner).await;
+    stop_playground(playground, runner).await;
 }
 
 async fn check_rotation_fails_no_requests(gateway: SocketAddr, runner: &ExampleRunner) {
@@ -60,10 +60,10 @@ async fn check_rotation_fails_no_requests(gateway: SocketAddr, runner: &ExampleR
 
 async fn check_invalid_certificate_keeps_last_known_good(
     gateway: SocketAddr,
-    site: &Playground,
+    playground: &Playground,
     runner: &ExampleRunner,
 ) {
-    let good = Connection::open(gateway, BLOG).await.unwrap();
+    let last_known_good = Connection::open(gateway, BLOG).await.unwrap();
     // The PEM data is well formed, but the key belongs to another certificate.
     runner
         .run(
@@ -75,7 +75,10 @@ async fn check_invalid_certificate_keeps_last_known_good(
         "status reports the invalid certificate",
         DEADLINE,
         || async {
-            let status = site.status().await.map_err(|error| error.to_string())?;
+            let status = playground
+                .status()
+                .await
+                .map_err(|error| error.to_string())?;
             let problems = status.zones.iter().flat_map(|zone| &zone.problems);
             let is_reported = problems.clone().any(|problem| {
                 problem.resource == "MeshGateway default/edge-gateway"
@@ -97,7 +100,7 @@ async fn check_invalid_certificate_keeps_last_known_good(
     let text = std::fs::read_to_string(file).unwrap();
     let changed = text.replace("value: /\n", "value: /new\n");
     assert_ne!(changed, text);
-    site.apply_and_wait(&changed).await.unwrap();
+    playground.apply_and_wait(&changed).await.unwrap();
     for host in [SHOP, BLOG] {
         let mut connection = Connection::open(gateway, host).await.unwrap();
         let error = connection.send_request().await.unwrap_err();
@@ -106,12 +109,16 @@ async fn check_invalid_certificate_keeps_last_known_good(
             "{host}: expected the new route to apply: {error}"
         );
         if host == BLOG {
-            assert_eq!(connection.certificate(), good.certificate());
+            assert_eq!(connection.certificate(), last_known_good.certificate());
         }
     }
 }
 
-async fn check_inline_certificates(gateway: SocketAddr, site: &Playground, runner: &ExampleRunner) {
+async fn check_inline_certificates(
+    gateway: SocketAddr,
+    playground: &Playground,
+    runner: &ExampleRunner,
+) {
     let script = "sh deploy/examples/certificate.sh";
     runner
         .run(&format!("{script} bytes {BLOG} rsa > /dev/null && {script} text '*.example.com' ecdsa > /dev/null"))
@@ -123,7 +130,7 @@ async fn check_inline_certificates(gateway: SocketAddr, site: &Playground, runne
     let changed = listeners
         .replace("secret: blog", &format!("inline: {bytes}"))
         .replace("secret: wildcard", &format!("inlineString: {text:?}"));
-    site.apply_and_wait(&changed).await.unwrap();
+    playground.apply_and_wait(&changed).await.unwrap();
     for (host, file) in [(BLOG, "bytes.crt"), ("any.example.com", "text.crt")] {
         let mut connection = Connection::open(gateway, host).await.unwrap();
         connection.send_request().await.unwrap();

@@ -8,7 +8,7 @@ use torii_local::{Playground, wait_until};
 use super::backend::RecordingBackend;
 use super::runner::ExampleRunner;
 use super::tls::Connection;
-use super::{backend, protocols, start_site, stop_site};
+use super::{backend, protocols, start_playground, stop_playground};
 use crate::DEADLINE;
 
 /// Mesh setting that makes workload certificates expire after 5 s.
@@ -35,7 +35,7 @@ const EXTERNAL_SERVICES: &str = "{type: ExternalService, mesh: guarded, name: gr
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mtls_example_authenticates_gateway_and_enforces_permissions() {
-    let Some((site, mut runner)) = start_site().await else {
+    let Some((playground, mut runner)) = start_playground().await else {
         return;
     };
     runner.run_example("mtls").await;
@@ -48,36 +48,36 @@ async fn mtls_example_authenticates_gateway_and_enforces_permissions() {
         "the denied requests are no longer reported",
         DEADLINE,
         || async {
-            let applied = site.apply_and_wait(&short_lived).await;
+            let applied = playground.apply_and_wait(&short_lived).await;
             applied.map_err(|error| error.to_string())
         },
     )
     .await
     .unwrap();
-    check_requests_succeed_during_certificate_rotation(&site).await;
-    site.apply_and_wait(&mesh).await.unwrap();
-    check_requests_succeed_while_zone_is_down(&site).await;
-    check_permission_changes_apply_after_restart(&site, &runner).await;
-    stop_site(site, runner).await;
+    check_requests_succeed_during_certificate_rotation(&playground).await;
+    playground.apply_and_wait(&mesh).await.unwrap();
+    check_requests_succeed_while_zone_is_down(&playground).await;
+    check_permission_changes_apply_after_restart(&playground, &runner).await;
+    stop_playground(playground, runner).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delegated_cross_mesh_egress_and_probe_examples_match_readmes() {
-    let Some((site, mut runner)) = start_site().await else {
+    let Some((playground, mut runner)) = start_playground().await else {
         return;
     };
     for example in ["delegated-gateway", "cross-mesh", "egress"] {
         runner.run_example(example).await;
     }
-    check_egress_rewrites_host_and_forwards_trailers(&site).await;
+    check_egress_rewrites_host_and_forwards_trailers(&playground).await;
     runner.run_example("service-probe").await;
-    stop_site(site, runner).await;
+    stop_playground(playground, runner).await;
 }
 
 /// Checks that the egress sets the ExternalService's hostname as `Host` and forwards gRPC trailers.
-async fn check_egress_rewrites_host_and_forwards_trailers(site: &Playground) {
-    let address = site.layout().zone_address(0);
-    backend::grpc(SocketAddr::from((address, 5153))).await;
+async fn check_egress_rewrites_host_and_forwards_trailers(playground: &Playground) {
+    let address = playground.layout().zone_address(0);
+    backend::start_grpc(SocketAddr::from((address, 5153))).await;
     // `Host` is rewritten only if the address is a hostname, so use `localhost`.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let named = listener.local_addr().unwrap();
@@ -86,11 +86,11 @@ async fn check_egress_rewrites_host_and_forwards_trailers(site: &Playground) {
     let resources = EXTERNAL_SERVICES
         .replace("GREETER", &format!("{address}:5153"))
         .replace("NAMED", &format!("localhost:{}", named.port()));
-    site.apply_and_wait(&resources).await.unwrap();
+    playground.apply_and_wait(&resources).await.unwrap();
     let gateway = SocketAddr::from((address, 8096));
     let url = format!("http://{gateway}/named");
     wait_until("the external service is reachable", DEADLINE, || async {
-        let response = site.probe().get(&url, Some("a.example.com")).await?;
+        let response = playground.probe().get(&url, Some("a.example.com")).await?;
         match response.status.as_u16() {
             200 => Ok(()),
             status => Err(status.to_string()),
@@ -102,12 +102,12 @@ async fn check_egress_rewrites_host_and_forwards_trailers(site: &Playground) {
     assert_eq!(protocols::grpc_call(gateway, "/by.Egress/Greet").await, "0");
 }
 
-async fn check_requests_succeed_during_certificate_rotation(site: &Playground) {
-    let sidecar = SocketAddr::from((site.layout().zone_address(0), 5111));
+async fn check_requests_succeed_during_certificate_rotation(playground: &Playground) {
+    let sidecar = SocketAddr::from((playground.layout().zone_address(0), 5111));
     let mut certificates = Vec::new();
     let renewals = async {
         while certificates.len() < 3 {
-            send_request(site).await.unwrap();
+            send_request(playground).await.unwrap();
             let connection = Connection::open(sidecar, "vault").await.unwrap();
             if certificates.last() != Some(&connection.certificate()) {
                 certificates.push(connection.certificate());
@@ -119,17 +119,20 @@ async fn check_requests_succeed_during_certificate_rotation(site: &Playground) {
         .expect("the certificate should rotate twice");
 }
 
-async fn check_requests_succeed_while_zone_is_down(site: &Playground) {
-    let zone = &site.zone("east").unwrap().control_plane;
+async fn check_requests_succeed_while_zone_is_down(playground: &Playground) {
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.stop().await;
     for _ in 0..20 {
-        send_request(site).await.unwrap();
+        send_request(playground).await.unwrap();
     }
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
+    playground.wait_zone_ready("east").await.unwrap();
     wait_until("all proxies reconnect", DEADLINE, || async {
-        send_request(site).await.unwrap();
-        let status = site.status().await.map_err(|error| error.to_string())?;
+        send_request(playground).await.unwrap();
+        let status = playground
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
         let is_acknowledged = |proxy: &str| {
             let mut proxies = proxies.iter();
@@ -145,12 +148,15 @@ async fn check_requests_succeed_while_zone_is_down(site: &Playground) {
     .unwrap();
 }
 
-async fn check_permission_changes_apply_after_restart(site: &Playground, runner: &ExampleRunner) {
+async fn check_permission_changes_apply_after_restart(
+    playground: &Playground,
+    runner: &ExampleRunner,
+) {
     runner
         .run("torii delete --mesh secure trafficpermission gateway-to-vault --wait")
         .await;
     wait_until("requests are denied", DEADLINE, || async {
-        let response = send_request(site).await;
+        let response = send_request(playground).await;
         response.map_or_else(
             |error| error.contains("503").then_some(()).ok_or(error),
             |()| Err("the request was allowed".to_owned()),
@@ -161,9 +167,9 @@ async fn check_permission_changes_apply_after_restart(site: &Playground, runner:
 }
 
 /// Sends a request through the gateway. Fails unless the status is 200.
-async fn send_request(site: &Playground) -> Result<(), String> {
-    let url = format!("http://{}:8090/", site.layout().zone_address(0));
-    let response = site.probe().get(&url, None).await?;
+async fn send_request(playground: &Playground) -> Result<(), String> {
+    let url = format!("http://{}:8090/", playground.layout().zone_address(0));
+    let response = playground.probe().get(&url, None).await?;
     match response.status.as_u16() {
         200 => Ok(()),
         status => Err(format!("{status}: {}", response.body)),

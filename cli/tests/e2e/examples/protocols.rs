@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::backend;
-use super::start_site;
+use super::start_playground;
 use crate::DEADLINE;
 
 /// A masked WebSocket text frame with a one-byte payload.
@@ -21,22 +21,22 @@ const MESSAGE: &[u8] = &[0, 0, 0, 0, 2, 8, 1];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn websocket_and_grpc_examples_reach_their_services() {
-    let Some((site, mut runner)) = start_site().await else {
+    let Some((playground, mut runner)) = start_playground().await else {
         return;
     };
-    let address = site.layout().zone_address(0);
+    let address = playground.layout().zone_address(0);
     let gateway = SocketAddr::from((address, 8080));
-    backend::websocket(SocketAddr::from((address, 5107))).await;
+    backend::start_websocket(SocketAddr::from((address, 5107))).await;
     runner.run_example("websocket").await;
     check_websocket_idle_timeouts(gateway).await;
 
     runner.run_example("grpc").await;
     runner.stop().await;
-    backend::grpc(SocketAddr::from((address, 5108))).await;
+    backend::start_grpc(SocketAddr::from((address, 5108))).await;
     for path in ["/by.Inbound/Greet", "/by.Destination/Greet"] {
         assert_eq!(grpc_call(gateway, path).await, "0", "{path}");
     }
-    site.stop().await;
+    playground.stop().await;
 }
 
 /// `/chat` stays open past its request timeout, while `/news` is closed by its shorter idle

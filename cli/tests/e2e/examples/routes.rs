@@ -6,12 +6,12 @@ use torii_local::{Playground, wait_until};
 
 use super::backend::RecordingBackend;
 use super::runner::ExampleRunner;
-use super::{start_site, stop_site};
+use super::{start_playground, stop_playground};
 use crate::DEADLINE;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn route_examples_match_readmes() {
-    let Some((site, mut runner)) = start_site().await else {
+    let Some((playground, mut runner)) = start_playground().await else {
         return;
     };
     for example in [
@@ -25,13 +25,13 @@ async fn route_examples_match_readmes() {
     ] {
         runner.run_example(example).await;
     }
-    check_mirror_receives_request(&site, &mut runner).await;
-    check_weighted_traffic_split(&site, &mut runner).await;
-    stop_site(site, runner).await;
+    check_mirror_receives_request(&playground, &mut runner).await;
+    check_weighted_traffic_split(&playground, &mut runner).await;
+    stop_playground(playground, runner).await;
 }
 
-async fn check_mirror_receives_request(site: &Playground, runner: &mut ExampleRunner) {
-    let address = site.layout().zone_address(0);
+async fn check_mirror_receives_request(playground: &Playground, runner: &mut ExampleRunner) {
+    let address = playground.layout().zone_address(0);
     let mirror = RecordingBackend::start(SocketAddr::from((address, 5104))).await;
     runner.run_example("mirror").await;
     wait_until("the mirrored request arrives", DEADLINE, || async {
@@ -44,11 +44,11 @@ async fn check_mirror_receives_request(site: &Playground, runner: &mut ExampleRu
     .unwrap();
 }
 
-async fn check_weighted_traffic_split(site: &Playground, runner: &mut ExampleRunner) {
+async fn check_weighted_traffic_split(playground: &Playground, runner: &mut ExampleRunner) {
     runner.run_example("weights").await;
     let mut v2_count = 0;
     for _ in 0..300 {
-        let response = site.request("east", "/").await.unwrap();
+        let response = playground.request("east", "/").await.unwrap();
         v2_count += usize::from(response.body == "v2");
     }
     // The expected count is 30. These bounds fail about once in ten million runs.

@@ -42,9 +42,9 @@ struct BackgroundProcess {
 }
 
 impl ExampleRunner {
-    /// Creates a runner that uses `site` in place of the demo deployment.
-    pub(crate) fn new(site: &Playground, envoy: &Path) -> Self {
-        let layout = site.layout();
+    /// Creates a runner that uses `playground` in place of the demo deployment.
+    pub(crate) fn new(playground: &Playground, envoy: &Path) -> Self {
+        let layout = playground.layout();
         let mut runner = Self::with_substitutions(envoy, demo_substitutions(layout));
         runner.environment.extend([
             ("TORII_CONFIG", layout.global_context()),
@@ -209,7 +209,7 @@ impl ExampleRunner {
 
     async fn spawn(&self, script: &str, stdout: File, stderr: File) -> Child {
         let path = std::env::var("PATH").unwrap_or_default();
-        let mut shell = Launcher::through(&binary()).command(Path::new("sh"));
+        let mut shell = Launcher::from_binary(&binary()).command(Path::new("sh"));
         shell
             .args(["-c", script])
             .current_dir(self.home.path())

@@ -4,26 +4,26 @@
 use torii_local::Playground;
 
 use super::runner::ExampleRunner;
-use super::stop_site;
+use super::stop_playground;
 use crate::transparent_proxy::{rerun_in_namespace, supports_namespaces};
 use crate::with_envoy;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn applications_and_nginx_reach_services_by_hostname() {
-    const NAME: &str =
+    const TEST_NAME: &str =
         "examples::transparent_proxy::applications_and_nginx_reach_services_by_hostname";
-    const INSIDE: &str = "TORII_TEST_EXAMPLES_INSIDE";
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_EXAMPLES_INSIDE";
     let Some(options) = with_envoy() else { return };
     let envoy = options.envoy.clone().unwrap();
-    if std::env::var_os(INSIDE).is_none() {
+    if std::env::var_os(IN_NAMESPACE_ENV).is_none() {
         if supports_namespaces() {
-            rerun_in_namespace(NAME, INSIDE, &envoy);
+            rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
         }
         return;
     }
-    let site = Playground::start(options.nodes(1).without_gateways().zones(&["east"]));
-    let site = site.await.unwrap();
-    let mut runner = ExampleRunner::new(&site, &envoy);
+    let playground = Playground::start(options.nodes(1).without_gateways().zones(&["east"]));
+    let playground = playground.await.unwrap();
+    let mut runner = ExampleRunner::new(&playground, &envoy);
     runner.install_fake_sudo();
     runner.run_example("hostnames-dns").await;
     runner.kill("proxies/visitor.yaml").await;
@@ -34,5 +34,5 @@ async fn applications_and_nginx_reach_services_by_hostname() {
         runner.kill("proxies/nginx.yaml").await;
     }
     runner.run_example("delegated-gateway/kuma-3").await;
-    stop_site(site, runner).await;
+    stop_playground(playground, runner).await;
 }

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use torii_local::{Playground, wait_until};
 
 use super::runner::ExampleRunner;
-use super::stop_site;
+use super::stop_playground;
 use crate::{DEADLINE, with_envoy};
 
 const EXPECTED_BODY: &str = "ledger, from a hidden zone";
@@ -16,11 +16,12 @@ const EXPECTED_BODY: &str = "ledger, from a hidden zone";
 async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     let Some(options) = with_envoy() else { return };
     let envoy = options.envoy.clone().unwrap();
-    let site = Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
-    let site = site.await.unwrap();
-    let mut runner = ExampleRunner::new(&site, &envoy);
+    let playground =
+        Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
+    let playground = playground.await.unwrap();
+    let mut runner = ExampleRunner::new(&playground, &envoy);
     runner.run_example("tunnel").await;
-    let initiator_address = site.layout().zone_address(2);
+    let initiator_address = playground.layout().zone_address(2);
     let listening = TcpStream::connect((initiator_address, 10011)).await;
     assert!(
         listening.is_err(),
@@ -28,8 +29,8 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     );
     let url = "http://books.example.com:8097/";
     let explain = ["explain", url, "--mesh", "books", "-o", "json"];
-    let explanation = site.torii_in("east", &explain, "").await.unwrap();
-    let west = site.layout().zone_address(1);
+    let explanation = playground.torii_in("east", &explain, "").await.unwrap();
+    let west = playground.layout().zone_address(1);
     assert!(
         explanation.contains(&format!("\"{west}:9001\"")) && explanation.contains("\"hidden\""),
         "{explanation}"
@@ -38,20 +39,24 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     // Without the acceptor, requests must fail instead of hanging or reaching another service. The
     // tunnel recovers when it returns.
     runner.kill("proxies/hub.yaml").await;
-    wait_until_unreachable(&site, "requests fail without the tunnel acceptor").await;
+    wait_until_unreachable(&playground, "requests fail without the tunnel acceptor").await;
     let run = "torii dp run --ca-cert-file";
-    let east = site.layout().zone_address(0);
+    let east = playground.layout().zone_address(0);
     let start_acceptor = format!(
         "{run} $WEST_CA --cp-address https://{west}:5678 --dataplane-token-file hub.token --dataplane-file \
          deploy/examples/tunnel/proxies/hub.yaml"
     );
     runner.start(&start_acceptor).await;
-    wait_until_reachable(&site, "requests succeed after the tunnel acceptor restarts").await;
+    wait_until_reachable(
+        &playground,
+        "requests succeed after the tunnel acceptor restarts",
+    )
+    .await;
 
     // Kill and restart the initiator while the global control plane is down.
-    site.global(0).unwrap().stop().await;
+    playground.global(0).unwrap().stop().await;
     runner.kill("proxies/hidden.yaml").await;
-    wait_until_unreachable(&site, "requests fail without the tunnel initiator").await;
+    wait_until_unreachable(&playground, "requests fail without the tunnel initiator").await;
     runner
         .start(&format!(
             "{run} hidden/ca.crt --cp-address https://{initiator_address}:5678 --dataplane-token-file hidden-ingress.token \
@@ -59,29 +64,29 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
         ))
         .await;
     wait_until_reachable(
-        &site,
+        &playground,
         "requests succeed after the tunnel initiator restarts",
     )
     .await;
     let gateway = SocketAddr::from((east, 8097));
     for _ in 0..40 {
         assert_eq!(
-            send_request(&site, gateway).await.as_deref(),
+            send_request(&playground, gateway).await.as_deref(),
             Ok(EXPECTED_BODY)
         );
     }
     // Kill both, because a graceful stop would wait for the gateway's open connections.
     runner.kill("proxies/hidden.yaml").await;
     runner.kill("proxies/hub.yaml").await;
-    stop_site(site, runner).await;
+    stop_playground(playground, runner).await;
 }
 
-async fn wait_until_reachable(site: &Playground, description: &str) {
-    let gateway = SocketAddr::from((site.layout().zone_address(0), 8097));
+async fn wait_until_reachable(playground: &Playground, description: &str) {
+    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8097));
     wait_until(description, DEADLINE, || async {
         // Each Envoy worker needs its own tunnel, so send enough requests to reach every worker.
         for _ in 0..20 {
-            let body = send_request(site, gateway).await?;
+            let body = send_request(playground, gateway).await?;
             assert_eq!(
                 body, EXPECTED_BODY,
                 "{description}: response from the wrong service"
@@ -93,10 +98,10 @@ async fn wait_until_reachable(site: &Playground, description: &str) {
     .unwrap();
 }
 
-async fn wait_until_unreachable(site: &Playground, description: &str) {
-    let gateway = SocketAddr::from((site.layout().zone_address(0), 8097));
+async fn wait_until_unreachable(playground: &Playground, description: &str) {
+    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8097));
     wait_until(description, DEADLINE, || async {
-        let result = send_request(site, gateway).await;
+        let result = send_request(playground, gateway).await;
         result.map_or_else(|_| Ok(()), Err)
     })
     .await
@@ -105,9 +110,9 @@ async fn wait_until_unreachable(site: &Playground, description: &str) {
 
 /// Sends a request through the gateway and returns the response body. Fails unless the status is
 /// 200.
-async fn send_request(site: &Playground, gateway: SocketAddr) -> Result<String, String> {
+async fn send_request(playground: &Playground, gateway: SocketAddr) -> Result<String, String> {
     let url = format!("http://{gateway}/");
-    let response = site.probe().get(&url, None).await?;
+    let response = playground.probe().get(&url, None).await?;
     match response.status.as_u16() {
         200 => Ok(response.body),
         status => Err(format!("{status}: {}", response.body)),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use torii_local::{Playground, wait_until};
 
 use super::runner::ExampleRunner;
-use super::stop_site;
+use super::stop_playground;
 use crate::reconnect::wait_for_reconnect;
 use crate::{DEADLINE, with_envoy};
 
@@ -13,28 +13,29 @@ use crate::{DEADLINE, with_envoy};
 async fn start_two_zones() -> Option<(Playground, ExampleRunner)> {
     let options = with_envoy()?;
     let envoy = options.envoy.clone().unwrap();
-    let site = Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
-    let site = site.await.unwrap();
-    let mut runner = ExampleRunner::new(&site, &envoy);
+    let playground =
+        Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
+    let playground = playground.await.unwrap();
+    let mut runner = ExampleRunner::new(&playground, &envoy);
     runner.run_example("zones").await;
-    Some((site, runner))
+    Some((playground, runner))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn remote_service_is_reachable_while_any_path_exists() {
-    let Some((site, mut runner)) = start_two_zones().await else {
+    let Some((playground, mut runner)) = start_two_zones().await else {
         return;
     };
-    check_local_zone_is_preferred(&site, &mut runner).await;
-    check_ingress_failover(&site, &mut runner).await;
-    check_zone_egress_is_required(&site, &mut runner).await;
-    check_traffic_without_global(&site).await;
-    stop_site(site, runner).await;
+    check_local_zone_is_preferred(&playground, &mut runner).await;
+    check_ingress_failover(&playground, &mut runner).await;
+    check_zone_egress_is_required(&playground, &mut runner).await;
+    check_traffic_without_global(&playground).await;
+    stop_playground(playground, runner).await;
 }
 
 /// Adds a local instance in zone east, then removes it.
-async fn check_local_zone_is_preferred(site: &Playground, runner: &mut ExampleRunner) {
-    let [east, west] = [0, 1].map(|zone| site.layout().zone_address(zone));
+async fn check_local_zone_is_preferred(playground: &Playground, runner: &mut ExampleRunner) {
+    let [east, west] = [0, 1].map(|zone| playground.layout().zone_address(zone));
     let app = format!("torii demo-app --message east --address {east}:5142");
     runner.start(&app).await;
     let proxies = "deploy/examples/zones/proxies";
@@ -46,85 +47,85 @@ async fn check_local_zone_is_preferred(site: &Playground, runner: &mut ExampleRu
     runner
         .run("torii generate dataplane-token --dataplane-file east.yaml > east.token")
         .await;
-    start_proxy(site, runner, "east", "east.yaml", "east.token").await;
-    wait_for_body(site, "the local instance responds", "east").await;
+    start_proxy(playground, runner, "east", "east.yaml", "east.token").await;
+    wait_for_body(playground, "the local instance responds", "east").await;
     for _ in 0..20 {
         assert_eq!(
-            send_request(site).await.unwrap(),
+            send_request(playground).await.unwrap(),
             "east",
             "no request may go to the remote zone"
         );
     }
     runner.kill("--dataplane-file east.yaml").await;
-    wait_for_body(site, "the remote zone responds", "orders from west").await;
+    wait_for_body(playground, "the remote zone responds", "orders from west").await;
 }
 
-async fn check_ingress_failover(site: &Playground, runner: &mut ExampleRunner) {
+async fn check_ingress_failover(playground: &Playground, runner: &mut ExampleRunner) {
     let proxies = "deploy/examples/zones/proxies";
     runner
         .run(&format!(
             "sed 's/10001/10003/; s/west-ingress/second/' {proxies}/ingress.yaml > second.yaml"
         ))
         .await;
-    start_proxy(site, runner, "west", "second.yaml", "ingress.token").await;
-    wait_for_advertised(site, "second", true).await;
+    start_proxy(playground, runner, "west", "second.yaml", "ingress.token").await;
+    wait_for_advertised(playground, "second", true).await;
     runner.kill("proxies/ingress.yaml").await;
     for _ in 0..50 {
-        assert_eq!(send_request(site).await.unwrap(), "orders from west");
+        assert_eq!(send_request(playground).await.unwrap(), "orders from west");
     }
-    wait_for_advertised(site, "west-ingress", false).await;
+    wait_for_advertised(playground, "west-ingress", false).await;
 }
 
 /// With `zoneEgress: true`, cross-zone requests fail until the zone has an egress.
-async fn check_zone_egress_is_required(site: &Playground, runner: &mut ExampleRunner) {
+async fn check_zone_egress_is_required(playground: &Playground, runner: &mut ExampleRunner) {
     let mesh = runner.file("deploy/examples/zones/mesh.yaml");
     let mesh = std::fs::read_to_string(mesh).unwrap();
     let mesh = mesh.replace("routing:\n", "routing:\n  zoneEgress: true\n");
-    site.apply(&mesh).await.unwrap();
+    playground.apply(&mesh).await.unwrap();
     wait_until("requests fail without a zone egress", DEADLINE, || async {
-        let response = send_request(site).await;
+        let response = send_request(playground).await;
         response.map_or_else(|_| Ok(()), Err)
     })
     .await
     .unwrap();
-    let east = site.layout().zone_address(0);
+    let east = playground.layout().zone_address(0);
     let egress =
         format!("{{type: ZoneEgress, name: out, networking: {{address: {east}, port: 10002}}}}");
     std::fs::write(runner.file("egress.yaml"), egress).unwrap();
     runner
         .run("torii generate zone-token --zone east --scope egress > egress.token")
         .await;
-    start_proxy(site, runner, "east", "egress.yaml", "egress.token").await;
+    start_proxy(playground, runner, "east", "egress.yaml", "egress.token").await;
     wait_for_body(
-        site,
+        playground,
         "requests reach the remote zone through the egress",
         "orders from west",
     )
     .await;
 }
 
-async fn check_traffic_without_global(site: &Playground) {
-    site.global(0).unwrap().stop().await;
-    let zone = &site.zone("east").unwrap().control_plane;
+async fn check_traffic_without_global(playground: &Playground) {
+    playground.global(0).unwrap().stop().await;
+    let zone = &playground.zone("east").unwrap().control_plane;
     zone.stop().await;
     zone.start().await.unwrap();
-    wait_for_reconnect(site, "east", &["stock-gateway-east", "out"]).await;
+    wait_for_reconnect(playground, "east", &["stock-gateway-east", "out"]).await;
     for _ in 0..20 {
-        assert_eq!(send_request(site).await.unwrap(), "orders from west");
+        assert_eq!(send_request(playground).await.unwrap(), "orders from west");
     }
 }
 
 /// Starts a proxy in `zone`.
 async fn start_proxy(
-    site: &Playground,
+    playground: &Playground,
     runner: &mut ExampleRunner,
     zone: &str,
     file: &str,
     token: &str,
 ) {
-    let index = site.zone(zone).unwrap().index;
-    let address = site.layout().zone_address(index);
-    let ca = site.layout().zone_ca(zone);
+    let index = playground.zone(zone).unwrap().index;
+    let address = playground.layout().zone_address(index);
+    let ca = playground.layout().zone_ca(zone);
     runner
         .start(&format!(
             "torii dp run --cp-address https://{address}:5678 --ca-cert-file {} --dataplane-token-file {token} \
@@ -135,11 +136,11 @@ async fn start_proxy(
 }
 
 /// Waits until a ZoneIngress in zone west does or does not advertise the `orders` service.
-async fn wait_for_advertised(site: &Playground, name: &str, advertised: bool) {
+async fn wait_for_advertised(playground: &Playground, name: &str, advertised: bool) {
     let description = format!("ingress {name} advertises the service: {advertised}");
     wait_until(&description, DEADLINE, || async {
         let get = ["get", "zoneingress", name, "-o", "json"];
-        let output = site.torii_in("west", &get, "").await;
+        let output = playground.torii_in("west", &get, "").await;
         let output = output.map_err(|error| error.to_string())?;
         (output.contains("\"orders\"") == advertised)
             .then_some(())
@@ -149,9 +150,9 @@ async fn wait_for_advertised(site: &Playground, name: &str, advertised: bool) {
     .unwrap();
 }
 
-async fn wait_for_body(site: &Playground, description: &str, expected: &str) {
+async fn wait_for_body(playground: &Playground, description: &str, expected: &str) {
     wait_until(description, DEADLINE, || async {
-        let body = send_request(site).await?;
+        let body = send_request(playground).await?;
         (body == expected).then_some(()).ok_or(body)
     })
     .await
@@ -160,9 +161,9 @@ async fn wait_for_body(site: &Playground, description: &str, expected: &str) {
 
 /// Sends a request through the gateway in zone east and returns the response body. Fails unless the
 /// status is 200.
-async fn send_request(site: &Playground) -> Result<String, String> {
-    let gateway = SocketAddr::from((site.layout().zone_address(0), 8095));
-    let response = site
+async fn send_request(playground: &Playground) -> Result<String, String> {
+    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8095));
+    let response = playground
         .probe()
         .get(&format!("http://{gateway}/"), None)
         .await?;

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     RECORDING, ZONE, bootstrap_request, fetch_bootstrap, issue_token, recorded_exchange,
-    start_site, xds_port_client,
+    start_playground, xds_port_client,
 };
 use crate::recorded::{load_recording, text};
 use crate::with_envoy;
@@ -88,14 +88,14 @@ async fn bootstrap_matches_kuma_and_passes_envoy_validation() {
     let Some(envoy) = with_envoy().and_then(|options| options.envoy) else {
         return;
     };
-    let site = start_site().await;
-    let token = issue_token(&site).await;
-    let (response, document) = fetch_bootstrap(&recording, &site, &token).await;
+    let playground = start_playground().await;
+    let token = issue_token(&playground).await;
+    let (response, document) = fetch_bootstrap(&recording, &playground, &token).await;
     let recorded: Value =
         serde_json::from_str(text(recorded_exchange(&recording), "response_body_raw")).unwrap();
     let sidecar = "kumaSidecarConfiguration";
     let mut expected = recorded[sidecar].clone();
-    expected["networking"]["address"] = site.layout().zone_address(0).to_string().into();
+    expected["networking"]["address"] = playground.layout().zone_address(0).to_string().into();
     for (key, value) in flatten(&expected) {
         assert_eq!(flatten(&response[sidecar]).get(&key), Some(&value), "{key}");
     }
@@ -134,8 +134,8 @@ async fn bootstrap_matches_kuma_and_passes_envoy_validation() {
         torii["dynamicResources.adsConfig.apiType"], "\"GRPC\"",
         "this kuma-dp version does not advertise delta xDS"
     );
-    validate(&envoy, &site.layout().dir, &document).await;
-    site.stop().await;
+    validate(&envoy, &playground.layout().dir, &document).await;
+    playground.stop().await;
 }
 
 /// Validates the bootstrap with `envoy --mode validate`.
@@ -160,15 +160,15 @@ async fn bootstrap_errors_use_status_codes_that_kuma_dp_expects() {
     let Some(recording) = load_recording(RECORDING) else {
         return;
     };
-    let site = start_site().await;
-    let token = issue_token(&site).await;
-    let zone = xds_port_client(&site);
+    let playground = start_playground().await;
+    let token = issue_token(&playground).await;
+    let zone = xds_port_client(&playground);
     let json = [
         ("accept", "application/json"),
         ("content-type", "application/json"),
     ];
     let post = async |modify: fn(&mut Value)| {
-        let mut body = bootstrap_request(&recording, &site, &token);
+        let mut body = bootstrap_request(&recording, &playground, &token);
         modify(&mut body);
         zone.send("POST", "/bootstrap", &json, Some(&body.to_string()))
             .await
@@ -194,12 +194,12 @@ async fn bootstrap_errors_use_status_codes_that_kuma_dp_expects() {
     let invalid = post(|body| body["dataplaneResource"] = r#"{"type":"Dataplane"}"#.into()).await;
     assert_eq!(invalid.status, 422, "{}", invalid.body);
     // Very old proxies send no `Accept` header and receive the bare bootstrap.
-    let body = bootstrap_request(&recording, &site, &token).to_string();
+    let body = bootstrap_request(&recording, &playground, &token).to_string();
     let legacy = zone.send("POST", "/bootstrap", &[], Some(&body)).await;
     assert_eq!(
         (legacy.status, legacy.header("content-type")),
         (200, "text/x-yaml")
     );
-    assert_eq!(site.zone(ZONE).unwrap().index, 0);
-    site.stop().await;
+    assert_eq!(playground.zone(ZONE).unwrap().index, 0);
+    playground.stop().await;
 }

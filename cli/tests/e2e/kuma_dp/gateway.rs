@@ -4,7 +4,7 @@
 use torii_local::{Playground, route_with_header, wait_until};
 
 use super::{
-    PROXY, RECORDING, ZONE, fetch_bootstrap, issue_token, sidecar, start_envoy, start_site,
+    PROXY, RECORDING, ZONE, fetch_bootstrap, issue_token, sidecar, start_envoy, start_playground,
 };
 use crate::endpoint_health::wait_for_output;
 use crate::https::admin_client;
@@ -12,10 +12,10 @@ use crate::recorded::load_recording;
 use crate::{DEADLINE, with_envoy};
 
 /// Waits until the gateway responds with `value` in the `x-change` header.
-async fn wait_until_served(site: &Playground, value: &str) {
+async fn wait_until_served(playground: &Playground, value: &str) {
     let description = format!("the gateway responds with {value:?}");
     wait_until(&description, DEADLINE, || async {
-        let response = site.request(ZONE, "/").await?;
+        let response = playground.request(ZONE, "/").await?;
         let actual = (
             response.status.as_u16(),
             response.body.as_str(),
@@ -37,46 +37,52 @@ async fn envoy_with_kuma_dp_bootstrap_serves_route_updates() {
     let Some(envoy) = with_envoy().and_then(|options| options.envoy) else {
         return;
     };
-    let site = start_site().await;
-    let token = issue_token(&site).await;
-    let (_, document) = fetch_bootstrap(&recording, &site, &token).await;
+    let playground = start_playground().await;
+    let token = issue_token(&playground).await;
+    let (_, document) = fetch_bootstrap(&recording, &playground, &token).await;
     assert_eq!(document["dynamicResources"]["adsConfig"]["apiType"], "GRPC");
-    let mut envoy_process = start_envoy(&envoy, &site, PROXY, &document);
-    wait_until_served(&site, "").await;
+    let mut envoy_process = start_envoy(&envoy, &playground, PROXY, &document);
+    wait_until_served(&playground, "").await;
 
     // The self-registered Dataplane is synced to the global control plane with the zone's label.
-    let synced = admin_client(&site)
+    let synced = admin_client(&playground)
         .await
         .get(&format!("/meshes/default/dataplanes/{PROXY}"))
         .await;
     assert_eq!(synced["labels"]["kuma.io/zone"], ZONE);
     assert_eq!(synced["networking"]["gateway"]["type"], "BUILTIN");
 
-    site.apply_and_wait(&route_with_header("x-change", "one"))
+    playground
+        .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
     assert_eq!(
-        site.request(ZONE, "/").await.unwrap().header("x-change"),
+        playground
+            .request(ZONE, "/")
+            .await
+            .unwrap()
+            .header("x-change"),
         "one",
         "--wait must track state-of-the-world ACKs"
     );
 
     // Envoy reports endpoint health, authenticating with the token in its bootstrap.
     let explain = ["explain", "http://foo.example.com:8080/"];
-    wait_for_output(&site, Some(ZONE), &explain, " reachable").await;
+    wait_for_output(&playground, Some(ZONE), &explain, " reachable").await;
 
     // On reconnect, Envoy sends all its requests with their versions. It must keep serving and
     // receive further updates.
-    let control_plane = &site.zone(ZONE).unwrap().control_plane;
+    let control_plane = &playground.zone(ZONE).unwrap().control_plane;
     control_plane.restart().await.unwrap();
-    site.zone_ready(ZONE).await.unwrap();
-    site.apply(&route_with_header("x-change", "two"))
+    playground.wait_zone_ready(ZONE).await.unwrap();
+    playground
+        .apply(&route_with_header("x-change", "two"))
         .await
         .unwrap();
-    wait_until_served(&site, "two").await;
+    wait_until_served(&playground, "two").await;
     assert!(envoy_process.try_wait().unwrap().is_none(), "Envoy exited");
     envoy_process.kill().await.unwrap();
 
-    sidecar::check_service_probe_and_dns(&envoy, &site, &recording).await;
-    site.stop().await;
+    sidecar::check_service_probe_and_dns(&envoy, &playground, &recording).await;
+    playground.stop().await;
 }

@@ -20,7 +20,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 
-use super::{RECORDING, ZONE, issue_token, recorded_dataplane, start_site};
+use super::{RECORDING, ZONE, issue_token, recorded_dataplane, start_playground};
 use crate::DEADLINE;
 use crate::recorded::{load_recording, message, messages};
 
@@ -119,9 +119,9 @@ fn ack(names: &[String], response: &DiscoveryResponse) -> DiscoveryRequest {
     }
 }
 
-async fn connect(site: &Playground) -> Channel {
-    let address = site.layout().zone_address(0);
-    let ca = std::fs::read(site.layout().zone_ca(ZONE)).unwrap();
+async fn connect(playground: &Playground) -> Channel {
+    let address = playground.layout().zone_address(0);
+    let ca = std::fs::read(playground.layout().zone_ca(ZONE)).unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(ca))
         .domain_name(address.to_string());
@@ -140,7 +140,7 @@ async fn connect(site: &Playground) -> Channel {
 /// the node metadata.
 fn recorded_requests(
     events: &[Value],
-    site: &Playground,
+    playground: &Playground,
     recording: &[Value],
 ) -> Vec<DiscoveryRequest> {
     let stream = messages(events, METHOD, "client->server").next().unwrap()["stream"].clone();
@@ -159,7 +159,7 @@ fn recorded_requests(
                 .and_then(|node| node.metadata.as_mut());
             if let Some(metadata) = metadata {
                 let resource = metadata.fields.get_mut("dataplane.resource").unwrap();
-                resource.kind = Some(Kind::StringValue(recorded_dataplane(recording, site)));
+                resource.kind = Some(Kind::StringValue(recorded_dataplane(recording, playground)));
             }
             request
         })
@@ -306,17 +306,18 @@ async fn recorded_envoy_gets_expected_responses_on_start_update_and_reconnect() 
     ) else {
         return;
     };
-    let site = start_site().await;
-    let token = issue_token(&site).await;
-    let channel = connect(&site).await;
-    let recorded = recorded_requests(&recording, &site, &recording);
+    let playground = start_playground().await;
+    let token = issue_token(&playground).await;
+    let channel = connect(&playground).await;
+    let recorded = recorded_requests(&recording, &playground, &recording);
     let mut stream = AdsStream::open(&channel, &token, recorded[0].clone()).await;
     let startup: Vec<_> = recorded.iter().take(10).cloned().collect();
     let mut state = replay_startup(&mut stream, &startup).await;
-    wait_until_acknowledged(&site).await;
+    wait_until_acknowledged(&playground).await;
 
     // A route change produces only an RDS response, with a new version.
-    site.apply(&route_with_header("x-change", "one"))
+    playground
+        .apply(&route_with_header("x-change", "one"))
         .await
         .unwrap();
     let routes = stream.expect(RDS).await;
@@ -324,12 +325,12 @@ async fn recorded_envoy_gets_expected_responses_on_start_update_and_reconnect() 
     assert_ne!(routes.version_info, before.version_info);
     stream.send(ack(names, &routes)).await;
     *before = routes;
-    wait_until_acknowledged(&site).await;
+    wait_until_acknowledged(&playground).await;
 
     // On reconnect, Envoy requests all types together, with versions but without nonces. Each
     // request must get a response.
     drop(stream);
-    let burst = recorded_requests(&reconnect, &site, &recording);
+    let burst = recorded_requests(&reconnect, &playground, &recording);
     let burst: Vec<_> = burst
         .into_iter()
         .take(5)
@@ -381,12 +382,12 @@ async fn recorded_envoy_gets_expected_responses_on_start_update_and_reconnect() 
     stream.send(eds_request.unwrap().clone()).await;
     let endpoints = stream.expect(EDS).await;
     stream.send(ack(&state[EDS].0, &endpoints)).await;
-    wait_until_acknowledged(&site).await;
-    site.stop().await;
+    wait_until_acknowledged(&playground).await;
+    playground.stop().await;
 }
 
 /// Waits until the zone reports that the proxy has acknowledged its configuration.
-async fn wait_until_acknowledged(site: &Playground) {
+async fn wait_until_acknowledged(playground: &Playground) {
     use torii_api_types::status::ProxyState;
     use torii_local::wait_until;
 
@@ -394,7 +395,7 @@ async fn wait_until_acknowledged(site: &Playground) {
         "the proxy acknowledges its configuration",
         DEADLINE,
         || async {
-            let status = site
+            let status = playground
                 .zone_client(ZONE)
                 .unwrap()
                 .status()

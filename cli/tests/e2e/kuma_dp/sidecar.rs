@@ -23,13 +23,14 @@ const NXDOMAIN: u8 = 3;
 /// Starts a sidecar in a running deployment and checks its service probe and DNS filter.
 pub(super) async fn check_service_probe_and_dns(
     envoy: &Path,
-    site: &Playground,
+    playground: &Playground,
     recording: &[Value],
 ) {
-    let address = site.layout().zone_address(0);
+    let address = playground.layout().zone_address(0);
     // These ports are not bound to the deployment's addresses, so their numbers must be unique to
     // it.
-    let [admin, inbound, outbound, dns] = [1, 2, 3, 4].map(|port| site.layout().admin_port(port));
+    let [admin, inbound, outbound, dns] =
+        [1, 2, 3, 4].map(|port| playground.layout().admin_port(port));
     let dataplane = json!({
         "type": "Dataplane", "mesh": "default", "name": NAME,
         "networking": {
@@ -51,19 +52,19 @@ pub(super) async fn check_service_probe_and_dns(
         "--tag",
         "kuma.io/service=stock",
     ];
-    let token = site.torii_in(ZONE, &arguments, "").await.unwrap();
-    let mut body = bootstrap_request(recording, site, token.trim());
+    let token = playground.torii_in(ZONE, &arguments, "").await.unwrap();
+    let mut body = bootstrap_request(recording, playground, token.trim());
     body["name"] = NAME.into();
     body["dataplaneResource"] = dataplane.to_string().into();
     body["dnsPort"] = dns.into();
-    let (_, document) = fetch_bootstrap_with(recording, site, &body).await;
-    let mut envoy_process = start_envoy(envoy, site, NAME, &document);
+    let (_, document) = fetch_bootstrap_with(recording, playground, &body).await;
+    let mut envoy_process = start_envoy(envoy, playground, NAME, &document);
 
-    wait_for_readiness(site, false).await;
+    wait_for_readiness(playground, false).await;
     let _application = TcpListener::bind((address, APPLICATION_PORT))
         .await
         .unwrap();
-    wait_for_readiness(site, true).await;
+    wait_for_readiness(playground, true).await;
 
     let addresses = wait_until(
         "the sidecar resolves its own hostname",
@@ -78,11 +79,11 @@ pub(super) async fn check_service_probe_and_dns(
     let [vip] = addresses.await.unwrap()[..] else {
         panic!("expected exactly one address");
     };
-    let output = site.torii_in(ZONE, &["get", "hostnames", "stock.mesh"], "");
+    let output = playground.torii_in(ZONE, &["get", "hostnames", "stock.mesh"], "");
     let output = output.await.unwrap();
     let mut fields = output.split_whitespace();
     assert!(
-        fields.any(|word| word.parse() == Ok(vip)),
+        fields.any(|field| field.parse() == Ok(vip)),
         "{vip}: {output}"
     );
     // On NXDOMAIN, CoreDNS falls back to the upstream resolvers.
@@ -97,11 +98,11 @@ pub(super) async fn check_service_probe_and_dns(
 
 /// Waits until both readiness fields of the inbound match `ready`. Older Kuma versions read
 /// `health`, and newer ones `state`.
-async fn wait_for_readiness(site: &Playground, ready: bool) {
+async fn wait_for_readiness(playground: &Playground, ready: bool) {
     let description = format!("the inbound's readiness is {ready}");
     wait_until(&description, DEADLINE, || async {
         let get = ["get", "dataplane", NAME, "-o", "json"];
-        let output = site.torii_in(ZONE, &get, "").await;
+        let output = playground.torii_in(ZONE, &get, "").await;
         let output = output.map_err(|error| error.to_string())?;
         let dataplane: Value = serde_json::from_str(&output).unwrap();
         let inbound = &dataplane["networking"]["inbound"][0];

@@ -26,7 +26,7 @@ use crate::recorded::{message, messages};
 enum StreamCommand {
     Push(DeltaDiscoveryResponse),
     /// Closes the stream with this status. `None` means OK.
-    End(Option<Status>),
+    Close(Option<Status>),
 }
 
 /// The messages exchanged on a global-to-zone stream.
@@ -65,7 +65,7 @@ pub(crate) struct FakeKumaGlobal {
 
 impl GlobalToZoneStream {
     /// Returns whether the zone acknowledged `response` with its nonce and without an error.
-    pub(crate) fn acknowledged(&self, response: &DeltaDiscoveryResponse) -> bool {
+    pub(crate) fn is_acknowledged(&self, response: &DeltaDiscoveryResponse) -> bool {
         self.requests.iter().any(|request| {
             request.type_url == response.type_url
                 && request.response_nonce == response.nonce
@@ -74,7 +74,7 @@ impl GlobalToZoneStream {
     }
 
     /// Returns the first response of a type.
-    pub(crate) fn first(&self, type_url: &str) -> Option<&DeltaDiscoveryResponse> {
+    pub(crate) fn first_response(&self, type_url: &str) -> Option<&DeltaDiscoveryResponse> {
         self.sent
             .iter()
             .find(|response| response.type_url == type_url)
@@ -97,7 +97,7 @@ impl State {
     }
 
     /// Records a request from the zone. Returns the response if it is a subscription.
-    fn request(
+    fn handle_request(
         &mut self,
         stream: usize,
         request: DeltaDiscoveryRequest,
@@ -171,16 +171,16 @@ impl FakeKumaGlobal {
     }
 
     /// Closes the latest global-to-zone stream. `None` means OK.
-    pub(crate) fn end(&self, status: Option<Status>) {
-        self.command(StreamCommand::End(status));
+    pub(crate) fn close_stream(&self, status: Option<Status>) {
+        self.send_command(StreamCommand::Close(status));
     }
 
     /// Sends `response` on the latest global-to-zone stream.
     pub(crate) fn push(&self, response: DeltaDiscoveryResponse) {
-        self.command(StreamCommand::Push(response));
+        self.send_command(StreamCommand::Push(response));
     }
 
-    fn command(&self, command: StreamCommand) {
+    fn send_command(&self, command: StreamCommand) {
         let state = self.state();
         assert!(
             state
@@ -233,7 +233,7 @@ impl KDSSyncService for Service {
         tokio::spawn(async move {
             let mut next = first;
             while let Some(request) = next.take() {
-                let response = state.lock().unwrap().request(stream, request);
+                let response = state.lock().unwrap().handle_request(stream, request);
                 if let Some(response) = response {
                     let _ = sender.send(Ok(response)).await;
                 }
@@ -248,8 +248,8 @@ impl KDSSyncService for Service {
                                 let response = state.lock().unwrap().global_to_zone[stream].respond(response);
                                 let _ = sender.send(Ok(response)).await;
                             }
-                            StreamCommand::End(None) => return,
-                            StreamCommand::End(Some(status)) => {
+                            StreamCommand::Close(None) => return,
+                            StreamCommand::Close(Some(status)) => {
                                 let _ = sender.send(Err(status)).await;
                                 return;
                             }

@@ -40,8 +40,8 @@ fn command(context: &PathBuf) -> Command {
 
 impl ZoneProcess {
     /// Starts a zone in the deployment's directory, on the address reserved for its first zone.
-    pub(crate) async fn start(site: &Playground, global: &FakeKumaGlobal) -> Self {
-        let layout = site.layout();
+    pub(crate) async fn start(playground: &Playground, global: &FakeKumaGlobal) -> Self {
+        let layout = playground.layout();
         let (data, log) = (layout.data_dir(ZONE), layout.log(ZONE));
         let context = data.join("context.yaml");
         let address = layout.zone_address(0);

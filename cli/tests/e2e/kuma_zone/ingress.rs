@@ -19,7 +19,7 @@ use torii_proto::kuma::mesh::v1alpha1::zone_ingress::{AvailableService, Networki
 use torii_proto::kuma::mesh::v1alpha1::{KumaResource, ZoneIngress, kuma_resource};
 use torii_resource::name::hashed;
 
-use super::{FakeKumaZone, WRAPPER_TYPE_URL, ZONE, client, decode_resource, request};
+use super::{FakeKumaZone, WRAPPER_TYPE_URL, ZONE, connect, decode_resource, stream_request};
 use crate::{DEADLINE, with_envoy};
 
 const KIND: &str = "ZoneIngress";
@@ -34,22 +34,25 @@ async fn kuma_and_torii_zones_exchange_zone_ingresses() {
     let Some(options) = with_envoy() else { return };
     let mut options = options.nodes(1).zones(&[TORII_ZONE]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let site = Playground::start(options).await.unwrap();
+    let playground = Playground::start(options).await.unwrap();
     let route = route().replace(APPLICATION, "ledger");
-    site.apply(&format!("{MESH}\n---\n{route}")).await.unwrap();
+    playground
+        .apply(&format!("{MESH}\n---\n{route}"))
+        .await
+        .unwrap();
     let subscription = DeltaDiscoveryRequest {
         type_url: KIND.to_owned(),
         resource_names_subscribe: vec!["*".to_owned()],
         ..DeltaDiscoveryRequest::default()
     };
-    let mut zone = FakeKumaZone::join(&site, &[subscription]).await;
+    let mut zone = FakeKumaZone::join(&playground, &[subscription]).await;
 
-    let address = site.layout().zone_address(1);
+    let address = playground.layout().zone_address(1);
     let kuma_listener = TcpListener::bind((address, 10_001)).await.unwrap();
-    let _stream = publish_kuma_ingress(&site, address).await;
+    let _stream = publish_kuma_ingress(&playground, address).await;
     let send_requests =
         wait_until::<(), _>("a request reaches the Kuma ingress", DEADLINE, || async {
-            Err(format!("{:?}", site.request(TORII_ZONE, "/").await))
+            Err(format!("{:?}", playground.request(TORII_ZONE, "/").await))
         });
     let hello = tokio::select! {
         hello = read_tls_record(&kuma_listener) => hello,
@@ -60,8 +63,8 @@ async fn kuma_and_torii_zones_exchange_zone_ingresses() {
     let has_sni = hello.windows(sni.len()).any(|bytes| bytes == sni);
     assert!(has_sni, "{}", String::from_utf8_lossy(&hello));
 
-    check_torii_ingress_is_synced(&site, &mut zone).await;
-    site.stop().await;
+    check_torii_ingress_is_synced(&playground, &mut zone).await;
+    playground.stop().await;
 }
 
 /// Accepts a connection and returns the first TLS record.
@@ -78,14 +81,17 @@ async fn read_tls_record(ingress: &TcpListener) -> Vec<u8> {
 /// Sends the Kuma ZoneIngress once the global control plane subscribes. The stream stays open until
 /// the returned halves are dropped.
 async fn publish_kuma_ingress(
-    site: &Playground,
+    playground: &Playground,
     address: Ipv4Addr,
 ) -> (
     mpsc::Sender<DeltaDiscoveryResponse>,
     Streaming<DeltaDiscoveryRequest>,
 ) {
-    let (responses, sent) = mpsc::channel(1);
-    let requests = client(site).await.zone_to_global_sync(request(sent)).await;
+    let (responses, outgoing) = mpsc::channel(1);
+    let requests = connect(playground)
+        .await
+        .zone_to_global_sync(stream_request(outgoing))
+        .await;
     let mut requests = requests.unwrap().into_inner();
     let mut next = async || loop {
         let request = tokio::time::timeout(DEADLINE, requests.message()).await;
@@ -165,13 +171,16 @@ fn kuma_ingress(address: Ipv4Addr) -> Resource {
 
 /// Starts an ingress in the Torii zone and waits until the Kuma zone receives it with its services.
 /// The Kuma zone must never receive its own ingress.
-async fn check_torii_ingress_is_synced(site: &Playground, zone: &mut FakeKumaZone) {
-    let address = site.layout().zone_address(0);
+async fn check_torii_ingress_is_synced(playground: &Playground, zone: &mut FakeKumaZone) {
+    let address = playground.layout().zone_address(0);
     let document = format!(
         "type: ZoneIngress\nname: ours\nnetworking: {{address: {address}, port: 10001, advertisedAddress: 192.0.2.7, \
          advertisedPort: 443}}\n"
     );
-    let proxy = site.proxy(TORII_ZONE, "ours", &document).await.unwrap();
+    let proxy = playground
+        .proxy(TORII_ZONE, "ours", &document)
+        .await
+        .unwrap();
     let ingress = loop {
         let response = zone.next("the Torii ingress and its services").await;
         let Some(resource) = response.resources.first() else {

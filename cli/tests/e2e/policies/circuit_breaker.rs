@@ -37,7 +37,7 @@ fn assert_overloaded(response: &ProbeResponse) {
 }
 
 pub(super) async fn failing_endpoint_is_ejected(fixture: &PolicyFixture) {
-    let failing = fixture.backend(5002).await;
+    let failing = fixture.start_backend(5002).await;
     failing.set_status(500);
     fixture.register("bad", SERVICE, "http", &failing).await;
     wait_until(

@@ -21,16 +21,16 @@ const CLIENTS: usize = 30;
 /// Upload size in bytes. Exceeds the per-connection buffer limit.
 const UPLOAD_BYTES: usize = 100_000;
 
-/// Sends a request with `body` bytes of body and returns the response's status line. Has no
+/// Sends a request with a body of `body_bytes` bytes and returns the response's status line. Has no
 /// timeout.
-async fn status_line(gateway: SocketAddr, method: Method, path: &str, body: usize) -> String {
+async fn status_line(gateway: SocketAddr, method: Method, path: &str, body_bytes: usize) -> String {
     let mut stream = TcpStream::connect(gateway).await.unwrap();
     let head = format!(
-        "{method} {path} HTTP/1.1\r\nhost: foo.example.com\r\nconnection: close\r\ncontent-length: {body}\r\n\r\n"
+        "{method} {path} HTTP/1.1\r\nhost: foo.example.com\r\nconnection: close\r\ncontent-length: {body_bytes}\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     // An early response may close the connection before the body is written.
-    let _ = stream.write_all(&vec![b'x'; body]).await;
+    let _ = stream.write_all(&vec![b'x'; body_bytes]).await;
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response).await;
     let response = String::from_utf8_lossy(&response);
@@ -60,7 +60,7 @@ pub(super) async fn only_safe_requests_are_retried_after_sending(fixture: &Polic
     let attempts = start_crashing_service(address).await;
     fixture.register_at("dying", "dying", "http", address).await;
     fixture
-        .route("dying", "/dying", &["kuma.io/service: dying"])
+        .apply_route("dying", "/dying", &["kuma.io/service: dying"])
         .await;
     wait_until("the service receives requests", DEADLINE, || async {
         fixture.get("/dying").await;
@@ -133,10 +133,10 @@ pub(super) async fn long_running_requests_do_not_block_new_ones(fixture: &Policy
 }
 
 pub(super) async fn unreachable_endpoint_fails_no_requests(fixture: &PolicyFixture) {
-    let healthy = fixture.backend(5012).await;
+    let healthy = fixture.start_backend(5012).await;
     fixture.register("good", "half", "http", &healthy).await;
     fixture
-        .route("half", "/half", &["kuma.io/service: half"])
+        .apply_route("half", "/half", &["kuma.io/service: half"])
         .await;
     fixture.wait_for_status_code("/half", 200).await;
 
@@ -178,7 +178,7 @@ pub(super) async fn removed_endpoint_gets_no_requests_despite_health_check(
     fixture: &PolicyFixture,
 ) {
     fixture.apply_example("health-check").await;
-    let other = fixture.backend(5015).await;
+    let other = fixture.start_backend(5015).await;
     fixture.register("other", SERVICE, "http", &other).await;
     let count_hits = || async {
         let before = other.hits("GET /");

@@ -11,7 +11,7 @@ const MIN_DELAY: Duration = Duration::from_millis(270);
 /// Minimum time to transfer 192 KiB at 128 KiB/s. Envoy sends the first second's worth immediately.
 const MIN_TRANSFER_TIME: Duration = Duration::from_millis(300);
 
-const SLOW: &str = "  delay:
+const DELAY_AND_BANDWIDTH_LIMIT: &str = "  delay:
     percentage: 100
     value: 300ms
   responseBandwidth:
@@ -37,7 +37,7 @@ pub(super) async fn delay_bandwidth_limit_and_abort_are_injected(fixture: &Polic
     );
 
     fixture
-        .apply_modified("fault-injection", &[(SLOW, ABORT)])
+        .apply_modified("fault-injection", &[(DELAY_AND_BANDWIDTH_LIMIT, ABORT)])
         .await;
     let before = fixture.app.hits("GET /");
     assert_eq!(fixture.get("/").await.status.as_u16(), 418);

@@ -18,7 +18,7 @@ const HOST: &str = "foo.example.com";
 
 /// A deployment with a gateway in each zone and one backend for [`SERVICE`] in the first zone.
 pub(super) struct PolicyFixture {
-    pub(super) site: Playground,
+    pub(super) playground: Playground,
     pub(super) app: Backend,
 }
 
@@ -26,11 +26,11 @@ impl PolicyFixture {
     pub(super) async fn start(zones: &[&str]) -> Option<Self> {
         let mut options = with_envoy()?.nodes(1).zones(zones);
         options.apps = false;
-        let site = Playground::start(options).await.unwrap();
-        let address = SocketAddr::from((site.layout().zone_address(0), 5000));
+        let playground = Playground::start(options).await.unwrap();
+        let address = SocketAddr::from((playground.layout().zone_address(0), 5000));
         let fixture = Self {
             app: Backend::start(address).await,
-            site,
+            playground,
         };
         fixture.register("app", SERVICE, "http", &fixture.app).await;
         fixture.wait_for_status_code("/", 200).await;
@@ -38,16 +38,16 @@ impl PolicyFixture {
     }
 
     pub(super) async fn stop(self) {
-        self.site.stop().await;
+        self.playground.stop().await;
     }
 
     /// Returns the IP address of the first zone's gateway and backends.
     pub(super) fn address(&self) -> Ipv4Addr {
-        self.site.layout().zone_address(0)
+        self.playground.layout().zone_address(0)
     }
 
     /// Starts another backend in the first zone.
-    pub(super) async fn backend(&self, port: u16) -> Backend {
+    pub(super) async fn start_backend(&self, port: u16) -> Backend {
         Backend::start(SocketAddr::from((self.address(), port))).await
     }
 
@@ -76,8 +76,8 @@ impl PolicyFixture {
             address.ip(),
             address.port()
         );
-        let zone = &self.site.layout().zones[0];
-        self.site
+        let zone = &self.playground.layout().zones[0];
+        self.playground
             .torii_in(zone, &["apply", "-f", "-"], &dataplane)
             .await
             .unwrap();
@@ -85,8 +85,8 @@ impl PolicyFixture {
 
     /// Deletes the Dataplane of a registered endpoint.
     pub(super) async fn deregister(&self, name: &str) {
-        let zone = &self.site.layout().zones[0];
-        self.site
+        let zone = &self.playground.layout().zones[0];
+        self.playground
             .torii_in(zone, &["delete", "dataplane", name], "")
             .await
             .unwrap();
@@ -96,7 +96,7 @@ impl PolicyFixture {
     pub(super) async fn apply_example(&self, policy: &str) {
         let dir = example_dir(policy);
         let arguments = ["apply", "-f", dir.to_str().unwrap(), "--wait=60s"];
-        self.site.torii(&arguments, "").await.unwrap();
+        self.playground.torii(&arguments, "").await.unwrap();
     }
 
     /// Applies an example after making the `(old, new)` text replacements.
@@ -105,18 +105,18 @@ impl PolicyFixture {
     }
 
     pub(super) async fn apply(&self, yaml: &str) {
-        self.site.apply_and_wait(yaml).await.unwrap();
+        self.playground.apply_and_wait(yaml).await.unwrap();
     }
 
     pub(super) async fn delete(&self, kind: &str, name: &str) {
-        self.site
+        self.playground
             .torii(&["delete", kind, name, "--wait=60s"], "")
             .await
             .unwrap();
     }
 
     /// Applies a route for paths that start with `prefix`.
-    pub(super) async fn route(&self, name: &str, prefix: &str, destinations: &[&str]) {
+    pub(super) async fn apply_route(&self, name: &str, prefix: &str, destinations: &[&str]) {
         self.apply(&route(name, prefix, destinations)).await;
     }
 
@@ -132,7 +132,7 @@ impl PolicyFixture {
         headers: &[(HeaderName, &str)],
     ) -> Result<ProbeResponse, String> {
         send(
-            self.site.probe(),
+            self.playground.probe(),
             self.address(),
             8080,
             method,
@@ -149,12 +149,25 @@ impl PolicyFixture {
         port: u16,
         path: &str,
     ) -> Result<ProbeResponse, String> {
-        let address = self.site.layout().zone_address(zone);
-        send(self.site.probe(), address, port, &Method::GET, path, &[]).await
+        let address = self.playground.layout().zone_address(zone);
+        send(
+            self.playground.probe(),
+            address,
+            port,
+            &Method::GET,
+            path,
+            &[],
+        )
+        .await
     }
 
     /// Like [`Self::get_at`], but returns only the status code.
-    pub(super) async fn status(&self, zone: usize, port: u16, path: &str) -> Result<u16, String> {
+    pub(super) async fn status_code(
+        &self,
+        zone: usize,
+        port: u16,
+        path: &str,
+    ) -> Result<u16, String> {
         let response = self.get_at(zone, port, path).await?;
         Ok(response.status.as_u16())
     }
@@ -163,7 +176,7 @@ impl PolicyFixture {
     /// `--wait` does not track.
     pub(super) async fn wait_for_status_code(&self, path: &str, status: u16) {
         wait_until(&format!("{path} returns {status}"), DEADLINE, || async {
-            let actual = self.status(0, 8080, path).await?;
+            let actual = self.status_code(0, 8080, path).await?;
             (actual == status)
                 .then_some(())
                 .ok_or_else(|| actual.to_string())
@@ -174,7 +187,7 @@ impl PolicyFixture {
 
     /// Returns the output of `torii status`.
     pub(super) async fn status_output(&self) -> String {
-        self.site.torii(&["status"], "").await.unwrap()
+        self.playground.torii(&["status"], "").await.unwrap()
     }
 
     /// Waits until a line of `torii status` contains all `fragments`.
@@ -233,8 +246,8 @@ pub(super) async fn send(
     probe.send(request).await
 }
 
-/// Returns a MeshGatewayRoute for the demo's gateway. Each destination is a list of YAML flow
-/// mapping entries of tags.
+/// Returns a MeshGatewayRoute for the demo's gateway. Each destination is a comma-separated list of
+/// `tag: value` pairs.
 pub(super) fn route(name: &str, prefix: &str, destinations: &[&str]) -> String {
     let backends: Vec<String> = destinations
         .iter()

@@ -6,19 +6,19 @@ use super::backend::Backend;
 use super::fixture::{PolicyFixture, SERVICE};
 use crate::DEADLINE;
 
-const HTTP: &str = "  http:
+const HTTP_CHECK: &str = "  http:
     path: /healthy
     expectedStatuses: [200]
 ";
 
 /// Sends `GET /checked HTTP/1.1` and expects `HTTP/1.1 200`.
-const TCP: &str = "  tcp:
+const TCP_CHECK: &str = "  tcp:
     send: R0VUIC9jaGVja2VkIEhUVFAvMS4xDQpob3N0OiBhcHANCg0K
     receive: [SFRUUC8xLjEgMjAw]
 ";
 
 pub(super) async fn unhealthy_endpoint_gets_no_requests(fixture: &PolicyFixture) {
-    let endpoint = fixture.backend(5003).await;
+    let endpoint = fixture.start_backend(5003).await;
     endpoint.set_healthy(false);
     fixture.register("other", SERVICE, "http", &endpoint).await;
     wait_for_traffic(fixture, &endpoint, true).await;
@@ -38,7 +38,9 @@ pub(super) async fn unhealthy_endpoint_gets_no_requests(fixture: &PolicyFixture)
 }
 
 pub(super) async fn tcp_health_check_sends_and_expects_payload(fixture: &PolicyFixture) {
-    fixture.apply_modified("health-check", &[(HTTP, TCP)]).await;
+    fixture
+        .apply_modified("health-check", &[(HTTP_CHECK, TCP_CHECK)])
+        .await;
     wait_until(
         "the backend receives the health check",
         DEADLINE,

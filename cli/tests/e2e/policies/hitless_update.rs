@@ -95,10 +95,10 @@ pub(super) async fn rate_limit_counter_survives_unrelated_changes(fixture: &Poli
 pub(super) async fn rate_limit_applies_to_wildcard_hosts_with_scoped_routes(
     fixture: &PolicyFixture,
 ) {
-    let zone = &fixture.site.zone("east").unwrap().control_plane;
+    let zone = &fixture.playground.zone("east").unwrap().control_plane;
     zone.set_variable("TORII_ZONE_SCOPED_ROUTES", Some("true"));
     zone.restart().await.unwrap();
-    fixture.site.zone_ready("east").await.unwrap();
+    fixture.playground.wait_zone_ready("east").await.unwrap();
     let wildcard = gateway().replace("foo.example.com", "'*.example.com'");
     fixture.apply(&wildcard).await;
     let replacements = [("interval: 10s", "interval: 1h")];
@@ -110,7 +110,7 @@ pub(super) async fn rate_limit_applies_to_wildcard_hosts_with_scoped_routes(
 }
 
 pub(super) async fn tcp_connection_survives_route_change(fixture: &PolicyFixture) {
-    let other = fixture.backend(5020).await;
+    let other = fixture.start_backend(5020).await;
     fixture.register("other", "other", "tcp", &other).await;
     fixture.add_tcp_listener(SERVICE).await;
     let listener = SocketAddr::from((fixture.address(), TCP_PORT));
@@ -149,7 +149,11 @@ fn tcp_route(weights: [u32; 2]) -> String {
 /// Returns Envoy's stats for added, modified, removed and draining listeners.
 async fn listener_stats(fixture: &PolicyFixture) -> String {
     let filter = "/stats?filter=^listener_manager.(listener_(added|modified|in_place_updated|removed)|total_.*draining)$";
-    fixture.site.envoy("east", filter).await.unwrap()
+    fixture
+        .playground
+        .envoy_admin("east", filter)
+        .await
+        .unwrap()
 }
 
 /// Opens a connection and completes one request on it.

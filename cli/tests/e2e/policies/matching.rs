@@ -6,25 +6,25 @@ use torii_local::{gateway, wait_until};
 use super::fixture::{PolicyFixture, SERVICE, route};
 use crate::DEADLINE;
 
-/// Returns a FaultInjection that aborts with `status`. `source` and `destination` are YAML flow
-/// mapping entries of tags.
-fn fault(name: &str, source: &str, destination: &str, status: u16) -> String {
+/// Returns a FaultInjection that aborts with `status`. `source` and `destination` are
+/// comma-separated lists of `tag: value` pairs.
+fn fault_injection(name: &str, source: &str, destination: &str, status: u16) -> String {
     format!(
         "type: FaultInjection\nmesh: default\nname: {name}\nsources:\n- match: {{{source}}}\ndestinations:\n- match: {{{destination}, \
          kuma.io/protocol: http}}\nconf:\n  abort: {{percentage: 100, httpStatus: {status}}}\n"
     )
 }
 
-fn from_edge(name: &str, service: &str, status: u16) -> String {
+fn fault_injection_from_edge(name: &str, service: &str, status: u16) -> String {
     let destination = format!("kuma.io/service: '{service}'");
-    fault(name, "kuma.io/service: edge-gateway", &destination, status)
+    fault_injection(name, "kuma.io/service: edge-gateway", &destination, status)
 }
 
 /// Asserts for each `(path, port, status)` that the gateway in every zone returns the status.
 async fn assert_statuses(fixture: &PolicyFixture, case: &str, rows: &[(&str, u16, u16)]) {
     for (path, port, status) in rows {
-        for zone in 0..fixture.site.zones().len() {
-            let actual = fixture.status(zone, *port, path).await.unwrap();
+        for zone in 0..fixture.playground.zones().len() {
+            let actual = fixture.status_code(zone, *port, path).await.unwrap();
             assert_eq!(
                 actual, *status,
                 "{case}: {path} on port {port} in zone {zone}"
@@ -97,8 +97,8 @@ pub(super) async fn most_specific_policy_applies(fixture: &PolicyFixture) {
     fixture
         .apply(
             &[
-                fault("listener-0", &format!("{edge}0"), a, 401),
-                fault("listener-1", &format!("{edge}1"), a, 402),
+                fault_injection("listener-0", &format!("{edge}0"), a, 401),
+                fault_injection("listener-1", &format!("{edge}1"), a, 402),
             ]
             .join("---\n"),
         )
@@ -112,18 +112,18 @@ pub(super) async fn most_specific_policy_applies(fixture: &PolicyFixture) {
 
     let v1 = "kuma.io/service: a, version: v1";
     fixture
-        .apply(&fault("v1", &format!("{edge}0"), v1, 403))
+        .apply(&fault_injection("v1", &format!("{edge}0"), v1, 403))
         .await;
     let rows = [("/v1", 8080, 403), ("/a", 8080, 401), ("/v1", 8081, 402)];
     assert_statuses(fixture, "backend tags select the policy", &rows).await;
     let east_source = "kuma.io/service: edge-gateway, kuma.io/zone: east";
     let destination = "kuma.io/service: d";
     fixture
-        .apply(&fault("east", east_source, destination, 410))
+        .apply(&fault_injection("east", east_source, destination, 410))
         .await;
-    assert_eq!(fixture.status(0, 8080, "/d").await.unwrap(), 410);
+    assert_eq!(fixture.status_code(0, 8080, "/d").await.unwrap(), 410);
     assert_eq!(
-        fixture.status(1, 8080, "/d").await.unwrap(),
+        fixture.status_code(1, 8080, "/d").await.unwrap(),
         503,
         "the policy must not apply in zone west"
     );
@@ -131,8 +131,12 @@ pub(super) async fn most_specific_policy_applies(fixture: &PolicyFixture) {
         fixture.delete("faultinjection", name).await;
     }
 
-    fixture.apply(&from_edge("to-a", "a", 404)).await;
-    fixture.apply(&from_edge("a-to-b", "b", 405)).await;
+    fixture
+        .apply(&fault_injection_from_edge("to-a", "a", 404))
+        .await;
+    fixture
+        .apply(&fault_injection_from_edge("a-to-b", "b", 405))
+        .await;
     let rows = [("/a", 8080, 404), ("/b", 8080, 405), ("/both", 8080, 404)];
     assert_statuses(
         fixture,
@@ -141,7 +145,9 @@ pub(super) async fn most_specific_policy_applies(fixture: &PolicyFixture) {
     )
     .await;
 
-    fixture.apply(&from_edge("to-all", "*", 406)).await;
+    fixture
+        .apply(&fault_injection_from_edge("to-all", "*", 406))
+        .await;
     let rows = [
         ("/a", 8080, 404),
         ("/both", 8080, 404),
@@ -156,15 +162,21 @@ pub(super) async fn most_specific_policy_applies(fixture: &PolicyFixture) {
     .await;
 
     // The policy that sorts first by name is also the older one.
-    fixture.apply(&from_edge("d-1", "d", 407)).await;
-    fixture.apply(&from_edge("d-2", "d", 408)).await;
+    fixture
+        .apply(&fault_injection_from_edge("d-1", "d", 407))
+        .await;
+    fixture
+        .apply(&fault_injection_from_edge("d-2", "d", 408))
+        .await;
     assert_statuses(
         fixture,
         "of two equally specific policies, the newest wins",
         &[("/d", 8080, 408)],
     )
     .await;
-    fixture.apply(&from_edge("d-1", "d", 409)).await;
+    fixture
+        .apply(&fault_injection_from_edge("d-1", "d", 409))
+        .await;
     assert_statuses(
         fixture,
         "an update does not change the creation time",
@@ -172,7 +184,9 @@ pub(super) async fn most_specific_policy_applies(fixture: &PolicyFixture) {
     )
     .await;
     fixture.delete("faultinjection", "d-1").await;
-    fixture.apply(&from_edge("d-1", "d", 409)).await;
+    fixture
+        .apply(&fault_injection_from_edge("d-1", "d", 409))
+        .await;
     assert_statuses(
         fixture,
         "a recreated policy is the newest",

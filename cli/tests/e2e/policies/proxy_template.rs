@@ -25,7 +25,7 @@ const REJECTED_BY_ENVOY: (&str, &str) = (
 
 pub(super) async fn envoy_nack_is_reported_and_gateway_keeps_serving(fixture: &PolicyFixture) {
     let text = modified_example("proxy-template", &[REJECTED_BY_ENVOY]);
-    let error = fixture.site.apply_and_wait(&text).await.unwrap_err();
+    let error = fixture.playground.apply_and_wait(&text).await.unwrap_err();
     let error = error.to_string();
     assert!(error.contains("MaxRequestHeadersKb"), "{error}");
     assert_eq!(fixture.get("/").await.header("server"), "Kuma Gateway");
@@ -64,7 +64,7 @@ pub(super) async fn modifications_are_applied_independently(fixture: &PolicyFixt
         modified_example("proxy-template", &[("- gateway-proxy", "- default-proxy")]);
     fixture.apply(&without_import).await;
     wait_until("the gateway has no listeners", DEADLINE, || async {
-        match fixture.status(0, 8080, "/").await {
+        match fixture.status_code(0, 8080, "/").await {
             Err(_) => Ok(()),
             Ok(status) => Err(status.to_string()),
         }
@@ -77,5 +77,9 @@ pub(super) async fn modifications_are_applied_independently(fixture: &PolicyFixt
 
 /// Returns the output of Envoy's `/clusters` admin endpoint.
 async fn clusters(fixture: &PolicyFixture) -> String {
-    fixture.site.envoy("east", "/clusters").await.unwrap()
+    fixture
+        .playground
+        .envoy_admin("east", "/clusters")
+        .await
+        .unwrap()
 }

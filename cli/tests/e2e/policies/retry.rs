@@ -51,11 +51,13 @@ pub(super) async fn http_retries_follow_policy(fixture: &PolicyFixture) {
 }
 
 pub(super) async fn grpc_retries_use_grpc_status(fixture: &PolicyFixture) {
-    let greeter = fixture.backend(5001).await;
+    let greeter = fixture.start_backend(5001).await;
     fixture
         .register("greeter", "greeter", "grpc", &greeter)
         .await;
-    fixture.route("greeter", "/grpc", &[GRPC_DESTINATION]).await;
+    fixture
+        .apply_route("greeter", "/grpc", &[GRPC_DESTINATION])
+        .await;
     let service = [(SERVICE, "greeter")];
     fixture.apply_modified("retry", &service).await;
     fixture.wait_for_status_code("/grpc", 200).await;
@@ -72,7 +74,7 @@ pub(super) async fn grpc_retries_use_grpc_status(fixture: &PolicyFixture) {
 }
 
 pub(super) async fn tcp_connect_is_retried(fixture: &PolicyFixture) {
-    let open = fixture.backend(5004).await;
+    let open = fixture.start_backend(5004).await;
     fixture.register("open", "half", "tcp", &open).await;
     // Nothing listens on this port, so every second connection attempt fails.
     let closed = SocketAddr::from((fixture.address(), 5005));
@@ -96,7 +98,7 @@ pub(super) async fn tcp_connect_is_retried(fixture: &PolicyFixture) {
 async fn count_successful_connections(fixture: &PolicyFixture) -> usize {
     let mut successes = 0;
     for _ in 0..10 {
-        successes += usize::from(fixture.status(0, TCP_PORT, "/").await.is_ok());
+        successes += usize::from(fixture.status_code(0, TCP_PORT, "/").await.is_ok());
     }
     successes
 }

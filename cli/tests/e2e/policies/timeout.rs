@@ -50,10 +50,10 @@ pub(super) async fn request_idle_and_stream_timeouts_fire(fixture: &PolicyFixtur
 
 /// A zero timeout overrides even a timeout set for all services.
 pub(super) async fn zero_disables_timeout(fixture: &PolicyFixture) {
-    let other = fixture.backend(5016).await;
+    let other = fixture.start_backend(5016).await;
     fixture.register("other", "other", "http", &other).await;
     fixture
-        .route("other", "/hold/other", &["kuma.io/service: other"])
+        .apply_route("other", "/hold/other", &["kuma.io/service: other"])
         .await;
     let all_services = [(SERVICE, "'*'"), ("name: demo-app", "name: all-services")];
     fixture.apply_modified("timeout", &all_services).await;
@@ -118,7 +118,7 @@ pub(super) async fn connect_timeout_fires(fixture: &PolicyFixture) {
         .register_at("deaf", "deaf", "http", unresponsive.address)
         .await;
     fixture
-        .route("deaf", "/deaf", &["kuma.io/service: deaf"])
+        .apply_route("deaf", "/deaf", &["kuma.io/service: deaf"])
         .await;
     let replacements = [
         (SERVICE, "deaf"),

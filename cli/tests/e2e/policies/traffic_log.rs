@@ -57,7 +57,7 @@ pub(super) async fn access_logs_reach_file_and_tcp_backends(fixture: &PolicyFixt
         DEADLINE,
         || async {
             send_padded_request(fixture, "/to-file").await;
-            fixture.status(0, TCP_PORT, "/").await?;
+            fixture.status_code(0, TCP_PORT, "/").await?;
             let text = file_lines();
             (text.lines().any(is_http) && text.lines().any(is_tcp))
                 .then_some(())
@@ -111,13 +111,17 @@ pub(super) async fn unwritable_log_file_fails_no_requests(fixture: &PolicyFixtur
     let file = "/no/such/dir/access.log";
     fixture.add_tcp_listener(SERVICE).await;
     let policy = modified_example("traffic-log", &[("/tmp/torii-access.log", file)]);
-    let error = fixture.site.apply_and_wait(&policy).await.unwrap_err();
+    let error = fixture
+        .playground
+        .apply_and_wait(&policy)
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains(file), "{error}");
-    let gateway = fixture.site.gateway("east").unwrap();
+    let gateway = fixture.playground.gateway("east").unwrap();
     gateway.restart().await.unwrap();
     fixture.wait_for_status_code("/", 200).await;
     wait_until("the TCP listener responds", DEADLINE, || {
-        fixture.status(0, TCP_PORT, "/")
+        fixture.status_code(0, TCP_PORT, "/")
     })
     .await
     .unwrap();

@@ -3,7 +3,7 @@
 use super::fixture::PolicyFixture;
 
 pub(super) async fn external_service_requires_permission(fixture: &PolicyFixture) {
-    let external = fixture.backend(8000).await;
+    let external = fixture.start_backend(8000).await;
     let address = external.address.to_string();
     let set_address = ("127.0.0.1:8000", address.as_str());
     fixture

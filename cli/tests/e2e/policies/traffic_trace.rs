@@ -7,8 +7,8 @@ use super::fixture::PolicyFixture;
 use crate::DEADLINE;
 
 pub(super) async fn spans_reach_selected_collector(fixture: &PolicyFixture) {
-    let zipkin = fixture.backend(9411).await;
-    let datadog = fixture.backend(8126).await;
+    let zipkin = fixture.start_backend(9411).await;
+    let datadog = fixture.start_backend(8126).await;
     let (zipkin_url, address) = (
         format!("http://{}", zipkin.address),
         fixture.address().to_string(),

@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn only_connected_proxy_without_pending_or_rejected_updates_is_in_sync() {
-        let rows = [
+        let cases = [
             ((true, false, false), ProxyState::Acknowledged),
             ((true, true, false), ProxyState::Pending),
             ((true, true, true), ProxyState::Pending),
@@ -139,7 +139,7 @@ mod tests {
             ((false, false, true), ProxyState::Disconnected),
             ((false, true, true), ProxyState::Disconnected),
         ];
-        for ((connected, pending, rejected), expected) in rows {
+        for ((connected, pending, rejected), expected) in cases {
             let report = report(connected, pending, rejected);
             assert_eq!(ProxyState::from_report(&report), expected, "{report:?}");
             let advanced = at_revision(report.clone(), 9);

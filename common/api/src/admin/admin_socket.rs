@@ -70,8 +70,8 @@ fn socket_path(dir: &Path) -> io::Result<(PathBuf, Option<File>)> {
         return Ok((path, None));
     }
     let handle = File::open(dir)?;
-    let short = format!("/proc/self/fd/{}/{SOCKET_NAME}", handle.as_raw_fd());
-    Ok((short.into(), Some(handle)))
+    let short_path = format!("/proc/self/fd/{}/{SOCKET_NAME}", handle.as_raw_fd());
+    Ok((short_path.into(), Some(handle)))
 }
 
 /// Requests an admin token with lifetime `valid_for` from the control plane whose data directory is
@@ -168,7 +168,7 @@ async fn issue_token(
     }
     wait_for_bootstrap(store).await?;
     if keys.load().signing_key(&TokenFamily::User).is_err() {
-        add_key(actor, store).await?;
+        create_signing_key(actor, store).await?;
     }
     let now = Timestamp::now();
     let token = keys.load().issue(&UserClaims::admin(), now, lifetime);
@@ -213,7 +213,7 @@ async fn wait_for_bootstrap(store: &Store) -> Result<(), String> {
 
 /// Creates a user token signing key. Its serial number is above that of every existing key secret,
 /// valid or not.
-async fn add_key(actor: &str, store: &Store) -> Result<(), String> {
+async fn create_signing_key(actor: &str, store: &Store) -> Result<(), String> {
     let view = store.view();
     let secrets = view.list(GlobalSecret::DESCRIPTOR.name);
     let serials = secrets.filter_map(
@@ -222,13 +222,16 @@ async fn add_key(actor: &str, store: &Store) -> Result<(), String> {
             _ => None,
         },
     );
-    let next = serials.max().unwrap_or_default().saturating_add(1);
+    let next_serial = serials.max().unwrap_or_default().saturating_add(1);
     let generated = tokio::task::spawn_blocking(|| SigningKey::generate()?.to_pem()).await;
     let pem = generated
         .map_err(|error| error.to_string())?
         .map_err(|error| error.to_string())?;
     let proposal = Proposal {
-        changes: vec![create_secret(TokenFamily::User.signing_key(next), &pem)],
+        changes: vec![create_secret(
+            TokenFamily::User.signing_key(next_serial),
+            &pem,
+        )],
         by: actor.to_owned(),
         ..Proposal::default()
     };

@@ -9,7 +9,7 @@ use torii_store::Digest;
 use torii_store::state::audit::AuditRecord;
 
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::read::{view, with_revision};
+use crate::resources::read::{requested_view, with_revision};
 use crate::server::problem::{Problem, title};
 use crate::{server::http_errors, server::json};
 
@@ -45,9 +45,9 @@ async fn read_page(request: &AuthenticatedRequest) -> Result<Response, Problem> 
     let size = integer_parameter(request, "size")?.map_or(MAX_PAGE_SIZE, |size| {
         usize::try_from(size).unwrap_or(MAX_PAGE_SIZE)
     });
-    let view = view(request).await?;
+    let view = requested_view(request).await?;
     let log = view.audit();
-    let mut before = log.before();
+    let mut before = log.chain_start();
     let mut records = Vec::new();
     let mut more = false;
     for record in log.records() {

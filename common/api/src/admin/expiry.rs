@@ -251,12 +251,12 @@ impl Certificates {
     /// Records the current state of a resource. Returns whether it has, or had, a certificate or a
     /// reference to one.
     fn update(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
-        let facts = resource
+        let usage = resource
             .map(CertificateUsage::from_resource)
             .filter(CertificateUsage::is_relevant);
-        match facts {
-            Some(facts) => {
-                self.0.insert(key.clone(), facts);
+        match usage {
+            Some(usage) => {
+                self.0.insert(key.clone(), usage);
                 true
             }
             None => self.0.remove(key).is_some(),
@@ -266,9 +266,9 @@ impl Certificates {
     /// Returns the certificates that are in use. Unreferenced Secrets are ignored.
     fn in_use(&self) -> Vec<ExpiringCredential> {
         let mut in_use: BTreeMap<&ResourceKey, CredentialKind> = BTreeMap::new();
-        for (key, facts) in &self.0 {
+        for (key, usage) in &self.0 {
             let kind = credential_kind(key);
-            in_use.extend(facts.secret_refs.iter().map(|secret| (secret, kind)));
+            in_use.extend(usage.secret_refs.iter().map(|secret| (secret, kind)));
             if key.kind.as_str() != Secret::DESCRIPTOR.name {
                 in_use.insert(key, kind);
             }

@@ -17,7 +17,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::{authn::authz, resources::kri, server::http_errors, server::json};
 
 /// Responds to GET with the JSON document that `build` returns, and to other methods with 405.
-pub(crate) fn document<T: Serialize>(
+pub(crate) fn respond_to_get<T: Serialize>(
     request: &AuthenticatedRequest,
     action: Action,
     build: impl FnOnce(&AuthenticatedRequest) -> T,
@@ -191,7 +191,7 @@ fn kind_document(kind: &Descriptor, mode: &Mode) -> KindDocument {
         include_in_federation: kind.sync.provided_by_global && kind.sync.consumed_by_zone,
         name: kind.name,
         path: kind.plural,
-        plural_display_name: plural(&singular),
+        plural_display_name: pluralize(&singular),
         read_only: !kind.sync.writable_in(mode),
         scope: match kind.scope {
             Scope::Mesh => "Mesh",
@@ -204,17 +204,17 @@ fn kind_document(kind: &Descriptor, mode: &Mode) -> KindDocument {
 
 /// Converts `MeshGateway` to `Mesh Gateway`.
 fn display_name(name: &str) -> String {
-    let mut words = String::with_capacity(name.len() + 4);
-    for letter in name.chars() {
-        if letter.is_ascii_uppercase() && !words.is_empty() {
-            words.push(' ');
+    let mut display = String::with_capacity(name.len() + 4);
+    for character in name.chars() {
+        if character.is_ascii_uppercase() && !display.is_empty() {
+            display.push(' ');
         }
-        words.push(letter);
+        display.push(character);
     }
-    words
+    display
 }
 
-fn plural(singular: &str) -> String {
+fn pluralize(singular: &str) -> String {
     if singular.ends_with("sh") || singular.ends_with('s') || singular.ends_with("ch") {
         format!("{singular}es")
     } else if let Some(stem) = singular.strip_suffix("cy") {
@@ -244,7 +244,7 @@ mod tests {
         ];
         for (name, expected_singular, expected_plural) in cases {
             assert_eq!(display_name(name), expected_singular);
-            assert_eq!(plural(&display_name(name)), expected_plural);
+            assert_eq!(pluralize(&display_name(name)), expected_plural);
         }
     }
 

@@ -15,7 +15,7 @@ use torii_store::{Outcome, backup};
 
 use crate::authn::reauth::wait_until_invalid;
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::read::{view, with_revision};
+use crate::resources::read::{requested_view, with_revision};
 use crate::server::problem::{Problem, title};
 use crate::{server::http_errors, server::json};
 
@@ -29,14 +29,14 @@ pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Response {
     if request.method != Method::GET {
         return http_errors::method_not_allowed("GET");
     }
-    save(&request)
+    try_snapshot(&request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn save(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+async fn try_snapshot(request: &AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;
-    let view = view(request).await?;
+    let view = requested_view(request).await?;
     let revision = view.revision();
     let write =
         move |output: &mut dyn io::Write| backup::write_view(output, &view, jiff::Timestamp::now());
@@ -107,7 +107,7 @@ impl io::Write for ChunkWriter<'_> {
 pub(crate) async fn keys(request: AuthenticatedRequest) -> Response {
     let result = match request.method {
         Method::GET => request.require(Action::ManageStore).map(|()| None),
-        Method::POST => rotate(&request).await,
+        Method::POST => rotate_keys(&request).await,
         _ => return http_errors::method_not_allowed("GET, POST"),
     };
     let key_ids = || request.api.store.key_ids().into_iter();
@@ -121,7 +121,7 @@ pub(crate) async fn keys(request: AuthenticatedRequest) -> Response {
     }
 }
 
-async fn rotate(request: &AuthenticatedRequest) -> Result<Option<String>, Problem> {
+async fn rotate_keys(request: &AuthenticatedRequest) -> Result<Option<String>, Problem> {
     request.require(Action::ManageStore)?;
     let key = format!("{:016x}", request.api.store.rotate_keys().await?);
     tracing::info!(key, by = %request.identity, "rotated store encryption key");

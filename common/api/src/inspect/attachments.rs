@@ -41,20 +41,20 @@ impl Attachment {
 pub(super) fn attachments(tables: &PolicyTables, networking: &Networking) -> Vec<Attachment> {
     let tags = proxy_tags(networking);
     let proxy: Vec<&Tags> = tags.iter().collect();
-    let mut found = vec![Attachment {
+    let mut attachments = vec![Attachment {
         kind: "dataplane",
         policies: tables.trace(&proxy).cloned().into_iter().collect(),
         ..Attachment::default()
     }];
     for inbound in &networking.inbound {
         let address = address_or(&inbound.address, &networking.address);
-        let workload = match inbound.service_port {
+        let workload_port = match inbound.service_port {
             0 => inbound.port,
             port => port,
         };
-        found.push(Attachment {
+        attachments.push(Attachment {
             kind: "inbound",
-            name: format!("{address}:{}:{workload}", inbound.port),
+            name: format!("{address}:{}:{workload_port}", inbound.port),
             service: inbound.tags.get(SERVICE).cloned().unwrap_or_default(),
             policies: inbound_policies(tables, &inbound.tags),
         });
@@ -69,24 +69,24 @@ pub(super) fn attachments(tables: &PolicyTables, networking: &Networking) -> Vec
             policies.cloned().collect()
         };
         let address = address_or(&outbound.address, LOOPBACK);
-        found.push(Attachment {
+        attachments.push(Attachment {
             kind: "outbound",
             name: format!("{address}:{}", outbound.port),
             service: service.clone(),
             policies: matching(&tables.outbound_kinds()),
         });
-        found.push(Attachment {
+        attachments.push(Attachment {
             kind: "service",
             name: service.clone(),
             service: service.clone(),
             policies: matching(&tables.service_kinds()),
         });
     }
-    found.retain(|attachment| !attachment.policies.is_empty());
-    found.sort();
+    attachments.retain(|attachment| !attachment.policies.is_empty());
+    attachments.sort();
     // Several outbounds can target the same service.
-    found.dedup();
-    found
+    attachments.dedup();
+    attachments
 }
 
 /// Returns the policies of an inbound: the best-matching TrafficPermission, and all matching
@@ -98,8 +98,8 @@ fn inbound_policies(tables: &PolicyTables, tags: &Tags) -> Vec<ResourceKey> {
     let permission = policy::for_inbound(&tables.permissions, tags);
     [
         keys(permission.into_iter().collect()),
-        keys(policy::all_for_inbound(&tables.faults, tags)),
-        keys(policy::all_for_inbound(&tables.limits, tags)),
+        keys(policy::all_for_inbound(&tables.fault_injections, tags)),
+        keys(policy::all_for_inbound(&tables.rate_limits, tags)),
     ]
     .concat()
 }

@@ -37,7 +37,7 @@ pub(super) fn overview(resource: &Resource, field: &str, insight: Option<Value>)
 }
 
 /// Builds the metadata of an insight that is derived from a mesh and not stored as a resource.
-pub(super) fn insight(kind: &str, mesh: &Resource, name: &str) -> Map<String, Value> {
+pub(super) fn insight_metadata(kind: &str, mesh: &Resource, name: &str) -> Map<String, Value> {
     let mut document = Map::new();
     document.insert("type".to_owned(), kind.into());
     document.insert("name".to_owned(), name.into());
@@ -67,7 +67,7 @@ fn take_metadata(fields: &mut Map<String, Value>) -> Map<String, Value> {
 
 /// Proxy counts by health. Zeros are omitted from the JSON, as in Kuma.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Count {
+pub(super) struct HealthCounts {
     pub(super) online: usize,
     pub(super) degraded: usize,
     pub(super) offline: usize,
@@ -82,7 +82,7 @@ pub(super) enum Health {
     Offline,
 }
 
-impl Count {
+impl HealthCounts {
     pub(super) fn add(&mut self, health: Health) {
         match health {
             Health::Online => self.online += 1,
@@ -116,7 +116,7 @@ pub(super) fn non_zero_counts<'a>(counts: impl IntoIterator<Item = (&'a str, usi
 }
 
 /// Formats milliseconds since the Unix epoch as Kuma does.
-pub(super) fn time(unix_ms: u64) -> Value {
+pub(super) fn format_time(unix_ms: u64) -> Value {
     let time = i64::try_from(unix_ms)
         .ok()
         .and_then(|ms| Timestamp::from_millisecond(ms).ok());

@@ -24,18 +24,21 @@ impl<'a> Gateways<'a> {
     /// Returns the MeshGateway that selects the proxy most specifically. Ties go to the newest,
     /// then to the first by name. Returns `None` if the proxy is not a builtin gateway or nothing
     /// selects it.
-    pub(super) fn used_by(&self, networking: &Networking) -> Option<(&'a ResourceKey, &Spec)> {
+    pub(super) fn select_for_proxy(
+        &self,
+        networking: &Networking,
+    ) -> Option<(&'a ResourceKey, &Spec)> {
         let proxy = networking.gateway.as_ref()?;
         if proxy.r#type() != GatewayType::Builtin {
             return None;
         }
-        let selecting = self.0.iter().filter_map(|(resource, spec)| {
+        let candidates = self.0.iter().filter_map(|(resource, spec)| {
             let name = Reverse(resource.key.name.as_str());
             let order = (rank(spec, &proxy.tags)?, resource.created, name);
             Some((order, (&resource.key, spec)))
         });
-        let used = selecting.max_by(|(a, _), (b, _)| a.cmp(b));
-        used.map(|(_, used)| used)
+        let best = candidates.max_by(|(a, _), (b, _)| a.cmp(b));
+        best.map(|(_, best)| best)
     }
 }
 

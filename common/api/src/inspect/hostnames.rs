@@ -19,7 +19,7 @@ use torii_vip::{ConflictReason, HostnameConflict, HostnameProvider, HostnameSour
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::{WriteIntent, WriteOp};
-use crate::resources::read::{view, with_revision};
+use crate::resources::read::{requested_view, with_revision};
 use crate::resources::vip_changes;
 use crate::server::http_errors;
 use crate::server::json;
@@ -29,14 +29,14 @@ pub(crate) async fn read(request: AuthenticatedRequest) -> Response {
     if request.method != Method::GET {
         return http_errors::method_not_allowed("GET");
     }
-    list(&request)
+    try_read(&request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn list(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+async fn try_read(request: &AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ReadResource(Access::Open))?;
-    let view = view(request).await?;
+    let view = requested_view(request).await?;
     let revision = view.revision();
     let hostnames = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
         list_hostnames(&view)
@@ -60,7 +60,7 @@ pub(crate) async fn conflict_warnings(
     }
     let written = intents.iter().map(|intent| intent.key().clone()).collect();
     // The write is already committed, so failing to compute warnings is not an error.
-    let Ok(view) = view(request).await else {
+    let Ok(view) = requested_view(request).await else {
         return Vec::new();
     };
     let warnings = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
@@ -75,7 +75,7 @@ pub(crate) fn invalid_hostname_warnings(resource: &ParsedResource) -> Vec<String
     if resource.key.kind.as_str() != Dataplane::DESCRIPTOR.name {
         return Vec::new();
     }
-    let hosts: BTreeSet<_> = services(&resource.spec)
+    let hosts: BTreeSet<_> = inbound_services(&resource.spec)
         .map(|service| validation::service_hostname(&service))
         .collect();
     let hosts = hosts
@@ -88,7 +88,7 @@ pub(crate) fn invalid_hostname_warnings(resource: &ParsedResource) -> Vec<String
 }
 
 /// Returns the inbound services in an encoded Dataplane spec.
-fn services(spec: &[u8]) -> impl Iterator<Item = String> + use<> {
+fn inbound_services(spec: &[u8]) -> impl Iterator<Item = String> + use<> {
     let spec = <Dataplane as Kind>::Spec::decode(spec).unwrap_or_default();
     let inbounds = spec.networking.unwrap_or_default().inbound.into_iter();
     inbounds.filter_map(|mut inbound| inbound.tags.remove(SERVICE))
@@ -100,7 +100,7 @@ fn stored_services(key: &ResourceKey, view: &View) -> impl Iterator<Item = Strin
     let stored = view.get(key).filter(|_| is_dataplane);
     stored
         .into_iter()
-        .flat_map(|resource| services(&resource.spec))
+        .flat_map(|resource| inbound_services(&resource.spec))
 }
 
 /// Returns whether writing a resource justifies scanning all hostnames for conflicts.
@@ -120,7 +120,7 @@ fn may_conflict(resource: &ParsedResource) -> bool {
     };
     let kind = resource.key.kind.as_str();
     PROVIDER_KINDS.contains(&kind)
-        || kind == Dataplane::DESCRIPTOR.name && services(&resource.spec).any(is_ambiguous)
+        || kind == Dataplane::DESCRIPTOR.name && inbound_services(&resource.spec).any(is_ambiguous)
 }
 
 fn find_conflicts(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
@@ -238,9 +238,11 @@ fn list_hostnames(view: &View) -> HostnameList {
                     ..HostnameEntry::default()
                 });
             if let Some(entry) = entries.get_mut(&**name) {
-                let new = resolved.aliases.iter().map(ToString::to_string);
-                let new: Vec<_> = new.filter(|alias| !entry.aliases.contains(alias)).collect();
-                entry.aliases.extend(new);
+                let new_aliases = resolved.aliases.iter().map(ToString::to_string);
+                let new_aliases: Vec<_> = new_aliases
+                    .filter(|alias| !entry.aliases.contains(alias))
+                    .collect();
+                entry.aliases.extend(new_aliases);
             }
             for (port, target) in &resolved.ports {
                 let key = (name.to_string(), *port, target.provider.to_string());
@@ -422,7 +424,7 @@ mod tests {
             let documents = universal::parse(text, "test").unwrap();
             documents
                 .iter()
-                .flat_map(crate::resources::decode::warnings)
+                .flat_map(crate::resources::decode::collect_warnings)
                 .collect()
         };
         assert!(warnings(MANIFESTS).is_empty());

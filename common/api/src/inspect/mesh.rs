@@ -8,7 +8,7 @@ use torii_resource::kinds::Dataplane;
 use torii_resource::registry::KINDS;
 use torii_resource::{Access, Descriptor, Kind as _, Resource, Scope};
 
-use super::document::{self, Count, non_zero_counts};
+use super::document::{self, HealthCounts, non_zero_counts};
 use super::proxy::{Proxies, UNKNOWN, networking};
 use super::{InspectContext, service};
 
@@ -27,11 +27,11 @@ const NON_POLICY_KINDS: [&str; 9] = [
 
 pub(super) fn insight(context: &InspectContext, proxies: &Proxies<'_>, mesh: &Resource) -> Value {
     let name = mesh.key.name.as_str();
-    let mut document = document::insight("MeshInsight", mesh, name);
+    let mut document = document::insight_metadata("MeshInsight", mesh, name);
     let mut put = |field: &str, value: Value| document.insert(field.to_owned(), value);
-    let mut all = Count::default();
-    let [mut standard, mut builtin, mut delegated] = [Count::default(); 3];
-    let mut envoys: BTreeMap<&str, Count> = BTreeMap::new();
+    let mut all = HealthCounts::default();
+    let [mut standard, mut builtin, mut delegated] = [HealthCounts::default(); 3];
+    let mut by_envoy_version: BTreeMap<&str, HealthCounts> = BTreeMap::new();
     for dataplane in context.view.list_in(Dataplane::DESCRIPTOR.name, name) {
         let Some(networking) = networking(dataplane) else {
             continue;
@@ -45,29 +45,29 @@ pub(super) fn insight(context: &InspectContext, proxies: &Proxies<'_>, mesh: &Re
         by_type.add(health);
         all.add(health);
         let envoy = proxies.envoy_version(dataplane, &context.local_zone);
-        envoys.entry(envoy).or_default().add(health);
+        by_envoy_version.entry(envoy).or_default().add(health);
     }
     put("dataplanes", all.to_json());
     put("policies", count_by_kind(context, name, is_policy));
     put("resources", count_by_kind(context, name, |_| true));
-    let versions: Map<_, _> = envoys
+    let versions: Map<_, _> = by_envoy_version
         .into_iter()
         .map(|(version, count)| (version.to_owned(), count.to_json()))
         .collect();
-    let dp = match all.total() {
+    let dp_versions = match all.total() {
         0 => json!({}),
         _ => json!({"kumaDp": {UNKNOWN: all.to_json()}, "envoy": versions}),
     };
-    put("dpVersions", dp);
+    put("dpVersions", dp_versions);
     put("mTLS", json!({}));
-    let (internal, external) = service::count(context, proxies, name);
+    let (internal, external) = service::count_services(context, proxies, name);
     let services = [
         ("total", internal + external),
         ("internal", internal),
         ("external", external),
     ];
     put("services", non_zero_counts(services));
-    let gateways = Count {
+    let gateways = HealthCounts {
         online: builtin.online + delegated.online,
         degraded: builtin.degraded + delegated.degraded,
         offline: builtin.offline + delegated.offline,

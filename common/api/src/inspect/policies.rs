@@ -52,7 +52,7 @@ impl<'a> Policies<'a> {
     /// Returns the policies that apply to a proxy.
     pub(super) fn for_proxy(&self, dataplane: &Resource) -> Value {
         let networking = networking(dataplane).unwrap_or_default();
-        let Some((gateway, spec)) = self.gateways.used_by(&networking) else {
+        let Some((gateway, spec)) = self.gateways.select_for_proxy(&networking) else {
             let items = self.attachments(&networking, None);
             return json!({"kind": "SidecarDataplane", "total": items.len(), "items": items});
         };
@@ -61,7 +61,7 @@ impl<'a> Policies<'a> {
             "gateway": {"mesh": self.mesh, "name": gateway.name},
             "listeners": self.listeners(spec, &networking, None),
         });
-        let proxy_wide = self.proxy_wide(&networking);
+        let proxy_wide = self.proxy_wide_policies(&networking);
         if !proxy_wide.is_empty() {
             document["policies"] = self.metadata_by_kind(&proxy_wide);
         }
@@ -75,14 +75,14 @@ impl<'a> Policies<'a> {
             .filter_map(|dataplane| {
                 let networking = networking(dataplane)?;
                 let proxy = json!({"mesh": self.mesh, "name": dataplane.key.name});
-                let Some((gateway, spec)) = self.gateways.used_by(&networking) else {
+                let Some((gateway, spec)) = self.gateways.select_for_proxy(&networking) else {
                     let attachments = self.attachments(&networking, Some(policy));
                     return (!attachments.is_empty()).then(|| {
                         json!({"kind": "SidecarDataplane", "dataplane": proxy, "attachments": attachments})
                     });
                 };
                 let listeners = self.listeners(spec, &networking, Some(policy));
-                let proxy_wide = self.proxy_wide(&networking);
+                let proxy_wide = self.proxy_wide_policies(&networking);
                 let applies = !listeners.is_empty() || proxy_wide.contains(policy);
                 applies.then(|| {
                     json!({
@@ -102,10 +102,10 @@ impl<'a> Policies<'a> {
         let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
         let serving = dataplanes.filter(|dataplane| {
             let networking = networking(dataplane).unwrap_or_default();
-            let gateway = self.gateways.used_by(&networking);
+            let gateway = self.gateways.select_for_proxy(&networking);
             let listeners = gateway.map(|(_, spec)| tagged_listeners(spec, &networking));
             listeners.into_iter().flatten().any(|(listener, tags)| {
-                self.attached(listener, &tags)
+                self.attached_routes(listener, &tags)
                     .any(|attached| attached.route == route)
             })
         });
@@ -135,7 +135,7 @@ impl<'a> Policies<'a> {
     }
 
     /// Returns the policies that apply to a gateway proxy as a whole.
-    fn proxy_wide(&self, networking: &Networking) -> Vec<ResourceKey> {
+    fn proxy_wide_policies(&self, networking: &Networking) -> Vec<ResourceKey> {
         let tags = proxy_tags(networking);
         let tags: Vec<&Tags> = tags.iter().collect();
         let proxy_wide = [self.tables.log(&tags), self.tables.trace(&tags)];
@@ -163,7 +163,7 @@ impl<'a> Policies<'a> {
     fn hosts(&self, listener: &Listener, tags: &Tags, only: Option<&ResourceKey>) -> Vec<Value> {
         let mut cache: BTreeMap<Tags, Vec<ResourceKey>> = BTreeMap::new();
         let mut hosts: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-        for attached in self.attached(listener, tags) {
+        for attached in self.attached_routes(listener, tags) {
             let destinations: Vec<Value> = attached
                 .backends
                 .into_iter()
@@ -194,7 +194,7 @@ impl<'a> Policies<'a> {
     }
 
     /// Returns the routes attached to a listener with these tags.
-    fn attached<'b>(
+    fn attached_routes<'b>(
         &'b self,
         listener: &'b Listener,
         tags: &'b Tags,
@@ -286,15 +286,15 @@ fn common_hosts(listener: &str, route: &[String]) -> BTreeSet<String> {
     if route.is_empty() {
         return [listener.to_owned()].into();
     }
-    let within = |host: &str, pattern: &str| {
+    let matches_pattern = |host: &str, pattern: &str| {
         host == pattern
             || pattern
                 .strip_prefix(ANY_HOST)
                 .is_some_and(|suffix| host.ends_with(suffix))
     };
     let common = route.iter().filter_map(|host| match host {
-        host if within(host, listener) => Some(host.clone()),
-        host if within(listener, host) => Some(listener.to_owned()),
+        host if matches_pattern(host, listener) => Some(host.clone()),
+        host if matches_pattern(listener, host) => Some(listener.to_owned()),
         _ => None,
     });
     common.collect()

@@ -12,7 +12,7 @@ use torii_store::View;
 
 use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone};
 
-use super::document::{self, Health, time};
+use super::document::{self, Health, format_time};
 use super::gateway::Gateways;
 
 /// Reported proxies, indexed by zone and `mesh/name`.
@@ -34,7 +34,8 @@ impl<'a> Proxies<'a> {
         dataplane: &Resource,
         local_zone: &str,
     ) -> Option<(&'a ReportedZone, &'a ReportedProxy)> {
-        // The global control plane stores it under a longer name.
+        // The global control plane stores a zone's Dataplane under a name with a hash suffix, while
+        // the zone reports its original (display) name.
         let (zone, name) = match local_zone {
             "" => (dataplane.label(label::ZONE)?, dataplane.display_name()),
             local_zone => (local_zone, dataplane.key.name.as_str()),
@@ -122,9 +123,12 @@ fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -
     let mut put = |field: &str, value: Value| subscription.insert(field.to_owned(), value);
     put("id", format!("{}/{}", zone.name, proxy.id).into());
     put("controlPlaneInstanceId", zone.name.as_str().into());
-    put("connectTime", time(connected_at));
+    put("connectTime", format_time(connected_at));
     if !is_online(zone, proxy, local_zone) {
-        put("disconnectTime", time(disconnected_at.max(connected_at)));
+        put(
+            "disconnectTime",
+            format_time(disconnected_at.max(connected_at)),
+        );
     }
     let rejected = proxy.rejections.len();
     let mut total = Map::new();
@@ -146,15 +150,15 @@ fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -
 }
 
 /// Returns the keys of the Dataplanes that use a MeshGateway.
-pub(super) fn using_gateway<'a>(
+pub(super) fn dataplanes_using_gateway<'a>(
     view: &'a View,
     gateway: &'a ResourceKey,
 ) -> impl Iterator<Item = &'a ResourceKey> {
     let gateways = Gateways::for_mesh(view, &gateway.mesh);
     let dataplanes = view.list_in(Dataplane::DESCRIPTOR.name, &gateway.mesh);
     dataplanes.filter_map(move |dataplane| {
-        let (used, _) = gateways.used_by(&networking(dataplane)?)?;
-        (used == gateway).then_some(&dataplane.key)
+        let (selected, _) = gateways.select_for_proxy(&networking(dataplane)?)?;
+        (selected == gateway).then_some(&dataplane.key)
     })
 }
 

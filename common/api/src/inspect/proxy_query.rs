@@ -38,78 +38,83 @@ pub fn routes<I: ProxyQuerySource>() -> Routes {
     // POST, because the headers of the request to explain must not appear in a URL.
     let explain = || [(Method::POST, Action::ReadProxyConfig)];
     Routes::new()
-        .route("/torii/explain", explain(), post(gateway_request::<I>))
+        .route(
+            "/torii/explain",
+            explain(),
+            post(explain_gateway_request::<I>),
+        )
         .route(
             "/torii/explain/client",
             explain(),
-            post(client_request::<I>),
+            post(explain_client_request::<I>),
         )
         .route(
             "/torii/proxies/{mesh}/{name}/config",
             read(),
-            get(by_name::<I>),
+            get(config_by_name::<I>),
         )
         .route(
             "/meshes/{mesh}/dataplanes/{name}/_config",
             read(),
-            get(by_type::<I>),
+            get(config_by_type::<I>),
         )
         .route(
             "/meshes/{mesh}/dataplanes/{name}/xds",
             read(),
-            get(dump::<I>),
+            get(config_dump::<I>),
         )
         .route(
             "/zoneingresses/{name}/xds",
             read(),
-            get(zone_proxy_dump::<I, ZoneIngress>),
+            get(zone_proxy_config_dump::<I, ZoneIngress>),
         )
         .route(
             "/zoneegresses/{name}/xds",
             read(),
-            get(zone_proxy_dump::<I, ZoneEgress>),
+            get(zone_proxy_config_dump::<I, ZoneEgress>),
         )
 }
 
 /// Explains how a gateway would handle a request.
-async fn gateway_request<I: ProxyQuerySource>(
+async fn explain_gateway_request<I: ProxyQuerySource>(
     source: Extension<I>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let subject = Subject::GatewayRequest(body(&request)?);
+    let subject = Subject::GatewayRequest(limited_body(&request)?);
     run_query(source, subject, &request).await
 }
 
 /// Explains how a sidecar would handle an application's outbound request.
-async fn client_request<I: ProxyQuerySource>(
+async fn explain_client_request<I: ProxyQuerySource>(
     source: Extension<I>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let subject = Subject::ClientRequest(body(&request)?);
+    let subject = Subject::ClientRequest(limited_body(&request)?);
     run_query(source, subject, &request).await
 }
 
 /// Returns a proxy's desired Envoy configuration in the format of `torii inspect proxy`.
-async fn by_name<I: ProxyQuerySource>(
+async fn config_by_name<I: ProxyQuerySource>(
     source: Extension<I>,
     proxy: Path<(String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    run_query(source, config(proxy, ConfigForm::ByName), &request).await
+    run_query(source, config_subject(proxy, ConfigForm::ByName), &request).await
 }
 
 /// Returns the desired configuration keyed by type and name (control-plane-api §9.3).
-async fn by_type<I: ProxyQuerySource>(
+async fn config_by_type<I: ProxyQuerySource>(
     source: Extension<I>,
     proxy: Path<(String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    run_query(source, config(proxy, ConfigForm::ByType), &request).await
+    run_query(source, config_subject(proxy, ConfigForm::ByType), &request).await
 }
 
 /// Returns the desired configuration in the format of Envoy's `/config_dump`
-/// (control-plane-api §9.2), which other users on the proxy's host cannot access.
-async fn dump<I: ProxyQuerySource>(
+/// (control-plane-api §9.2). It stands in for Envoy's admin API, which other users on the proxy's
+/// host cannot access.
+async fn config_dump<I: ProxyQuerySource>(
     source: Extension<I>,
     proxy: Path<(String, String)>,
     request: AuthenticatedRequest,
@@ -118,20 +123,20 @@ async fn dump<I: ProxyQuerySource>(
         Some("true") => ConfigForm::DumpWithEndpoints,
         _ => ConfigForm::Dump,
     };
-    run_query(source, config(proxy, form), &request).await
+    run_query(source, config_subject(proxy, form), &request).await
 }
 
 /// Returns the config dump of a zone ingress or egress, which uses its kind in place of the mesh.
-async fn zone_proxy_dump<I: ProxyQuerySource, K: Kind>(
+async fn zone_proxy_config_dump<I: ProxyQuerySource, K: Kind>(
     source: Extension<I>,
     Path(name): Path<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let proxy = (K::DESCRIPTOR.name.to_owned(), name);
-    dump(source, Path(proxy), request).await
+    config_dump(source, Path(proxy), request).await
 }
 
-fn config(Path((mesh, name)): Path<(String, String)>, form: ConfigForm) -> Subject {
+fn config_subject(Path((mesh, name)): Path<(String, String)>, form: ConfigForm) -> Subject {
     Subject::Config(ConfigQuery {
         mesh,
         name,
@@ -148,7 +153,7 @@ async fn run_query<I: ProxyQuerySource>(
     source.query(subject, request.parameter("zone")).await
 }
 
-fn body(request: &AuthenticatedRequest) -> Result<Vec<u8>, Problem> {
+fn limited_body(request: &AuthenticatedRequest) -> Result<Vec<u8>, Problem> {
     match request.body.len() > MAX_BODY_BYTES {
         true => Err(Problem::too_large(MAX_BODY_BYTES)),
         false => Ok(request.body.to_vec()),

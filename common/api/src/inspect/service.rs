@@ -9,13 +9,13 @@ use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{Kind as _, Resource};
 
 use super::InspectContext;
-use super::document::{self, Count};
+use super::document::{self, HealthCounts};
 use super::proxy::{Proxies, networking};
 
 /// Aggregated state of one service in a mesh.
 #[derive(Debug, Default)]
 struct Service {
-    count: Count,
+    health_counts: HealthCounts,
     zones: BTreeSet<String>,
     /// Kuma's `serviceType`. Empty for internal services.
     service_type: &'static str,
@@ -31,10 +31,10 @@ pub(super) fn insights(
 ) -> Vec<Value> {
     let services = mesh_services(context, proxies, &mesh.key.name);
     let documents = services.into_iter().map(|(name, service)| {
-        let mut document = document::insight("ServiceInsight", mesh, &name);
+        let mut document = document::insight_metadata("ServiceInsight", mesh, &name);
         document.insert("mesh".to_owned(), mesh.key.name.as_str().into());
         document.insert("status".to_owned(), service.status().into());
-        document.insert("dataplanes".to_owned(), service.count.to_json());
+        document.insert("dataplanes".to_owned(), service.health_counts.to_json());
         for (field, text) in [
             ("serviceType", service.service_type),
             ("addressPort", service.address.as_str()),
@@ -53,7 +53,11 @@ pub(super) fn insights(
 }
 
 /// Returns the number of internal and external services in a mesh.
-pub(super) fn count(context: &InspectContext, proxies: &Proxies<'_>, mesh: &str) -> (usize, usize) {
+pub(super) fn count_services(
+    context: &InspectContext,
+    proxies: &Proxies<'_>,
+    mesh: &str,
+) -> (usize, usize) {
     let services = mesh_services(context, proxies, mesh);
     let external = services
         .values()
@@ -66,14 +70,14 @@ const EXTERNAL: &str = "external";
 
 impl Service {
     fn status(&self) -> &'static str {
-        match self.count {
+        match self.health_counts {
             _ if self.service_type == EXTERNAL => "not_available",
-            Count {
+            HealthCounts {
                 online: 0,
                 degraded: 0,
                 ..
             } => "offline",
-            Count {
+            HealthCounts {
                 degraded: 0,
                 offline: 0,
                 ..
@@ -112,7 +116,7 @@ fn mesh_services(
             service.service_type = service_type;
             service.zones.extend(tags.get(ZONE).cloned());
             if counted.insert(name) {
-                service.count.add(health);
+                service.health_counts.add(health);
             }
         }
     }

@@ -35,10 +35,10 @@ impl<K: ConnectionPolicy> PolicyTable for Vec<Policy<K>> {
 
 /// All policies of a mesh that `inspect` shows.
 pub(super) struct PolicyTables {
-    breakers: Vec<Policy<CircuitBreaker>>,
-    checks: Vec<Policy<HealthCheck>>,
-    pub(super) faults: Vec<Policy<FaultInjection>>,
-    pub(super) limits: Vec<Policy<RateLimit>>,
+    circuit_breakers: Vec<Policy<CircuitBreaker>>,
+    health_checks: Vec<Policy<HealthCheck>>,
+    pub(super) fault_injections: Vec<Policy<FaultInjection>>,
+    pub(super) rate_limits: Vec<Policy<RateLimit>>,
     logs: Vec<Policy<TrafficLog>>,
     pub(super) permissions: Vec<Policy<TrafficPermission>>,
     retries: Vec<Policy<Retry>>,
@@ -50,26 +50,26 @@ pub(super) struct PolicyTables {
 impl PolicyTables {
     pub(super) fn for_mesh(view: &View, mesh: &str) -> Self {
         Self {
-            breakers: table(view, mesh),
-            checks: table(view, mesh),
-            faults: table(view, mesh),
-            limits: table(view, mesh),
-            logs: table(view, mesh),
-            permissions: table(view, mesh),
-            retries: table(view, mesh),
-            routes: table(view, mesh),
-            timeouts: table(view, mesh),
-            traces: table(view, mesh),
+            circuit_breakers: decode_policies(view, mesh),
+            health_checks: decode_policies(view, mesh),
+            fault_injections: decode_policies(view, mesh),
+            rate_limits: decode_policies(view, mesh),
+            logs: decode_policies(view, mesh),
+            permissions: decode_policies(view, mesh),
+            retries: decode_policies(view, mesh),
+            routes: decode_policies(view, mesh),
+            timeouts: decode_policies(view, mesh),
+            traces: decode_policies(view, mesh),
         }
     }
 
     /// Returns the kinds that apply to traffic from a gateway listener to a backend.
     pub(super) fn backend_kinds(&self) -> [&dyn PolicyTable; 6] {
         [
-            &self.breakers,
-            &self.faults,
-            &self.checks,
-            &self.limits,
+            &self.circuit_breakers,
+            &self.fault_injections,
+            &self.health_checks,
+            &self.rate_limits,
             &self.retries,
             &self.timeouts,
         ]
@@ -77,12 +77,17 @@ impl PolicyTables {
 
     /// Returns the kinds that Kuma shows for each outbound of a sidecar.
     pub(super) fn outbound_kinds(&self) -> [&dyn PolicyTable; 3] {
-        [&self.limits, &self.timeouts, &self.routes]
+        [&self.rate_limits, &self.timeouts, &self.routes]
     }
 
     /// Returns the kinds that Kuma shows for the service that an outbound targets.
     pub(super) fn service_kinds(&self) -> [&dyn PolicyTable; 4] {
-        [&self.breakers, &self.checks, &self.retries, &self.logs]
+        [
+            &self.circuit_breakers,
+            &self.health_checks,
+            &self.retries,
+            &self.logs,
+        ]
     }
 
     /// Returns the TrafficTrace for a proxy with these tags.
@@ -97,7 +102,7 @@ impl PolicyTables {
 }
 
 /// Decodes the policies of one kind, skipping any that fail to decode.
-fn table<K: Kind>(view: &View, mesh: &str) -> Vec<Policy<K>> {
+fn decode_policies<K: Kind>(view: &View, mesh: &str) -> Vec<Policy<K>> {
     let policies = view.list_in(K::DESCRIPTOR.name, mesh);
     policies
         .filter_map(|resource| Policy::decode(resource).ok())

@@ -7,7 +7,7 @@ use torii_store::View;
 
 use torii_api_types::status::ReportedZone;
 
-use super::document::{self, time};
+use super::document::{self, format_time};
 
 /// Returns the Zone resource, if there is one, with its connection state.
 pub(super) fn overview(view: &View, zone: &ReportedZone) -> Value {
@@ -18,8 +18,8 @@ pub(super) fn overview(view: &View, zone: &ReportedZone) -> Value {
         None => json!({
             "type": "ZoneOverview",
             "name": zone.name,
-            "creationTime": time(zone.connected_at_unix_ms),
-            "modificationTime": time(zone.connected_at_unix_ms),
+            "creationTime": format_time(zone.connected_at_unix_ms),
+            "modificationTime": format_time(zone.connected_at_unix_ms),
             "zone": {},
             "zoneInsight": insight,
         }),
@@ -38,11 +38,11 @@ fn insight(zone: &ReportedZone) -> Option<Value> {
         format!("{}-{}", zone.name, zone.connected_at_unix_ms).into(),
     );
     put("globalInstanceId", zone.node.as_str().into());
-    put("connectTime", time(zone.connected_at_unix_ms));
+    put("connectTime", format_time(zone.connected_at_unix_ms));
     if zone.connected != Some(true) {
         put(
             "disconnectTime",
-            time(zone.disconnected_at_unix_ms.max(zone.connected_at_unix_ms)),
+            format_time(zone.disconnected_at_unix_ms.max(zone.connected_at_unix_ms)),
         );
     }
     put("status", json!({"total": {}, "stat": {}}));

@@ -38,8 +38,8 @@ async fn try_apply(request: &AuthenticatedRequest) -> Result<Response, RequestRe
     // Reject read-only clients before parsing. Per-kind permissions are checked once the kinds are
     // known.
     authz::check(&request.identity, Action::WriteResource(Access::Open))?;
-    let batch = decode::on_blocking_pool(&request.body, |body| {
-        decode::documents(body).map(ParsedBatch::from_documents)
+    let batch = decode::parse_on_blocking_pool(&request.body, |body| {
+        decode::decode_documents(body).map(ParsedBatch::from_documents)
     })
     .await?;
     if batch.intents.is_empty() && batch.violations.is_empty() {
@@ -53,11 +53,11 @@ pub(crate) async fn execute(
     request: &AuthenticatedRequest,
     mut batch: ParsedBatch,
 ) -> Result<Response, Problem> {
-    let is_dry_run = dry_run(request)?;
+    let is_dry_run = parse_dry_run(request)?;
     batch
         .warnings
         .extend(probe_warnings(request, &batch.intents));
-    let documents = if is_dry_run || !batch.violations.is_empty() {
+    let result = if is_dry_run || !batch.violations.is_empty() {
         let results = write::dry_run(&request.api, &request.principal, &batch.intents).await;
         results.map(|results| dry_run_response(request, &batch, results))
     } else {
@@ -75,7 +75,7 @@ pub(crate) async fn execute(
                 let mut unassigned = hostnames::conflict_warnings(request, &batch.intents).await;
                 // Truncate only these. The other warnings are already truncated, and a second pass
                 // would miscount the omitted ones.
-                truncate_list(&mut unassigned, |more| format!("and {more} more"));
+                truncate_list(&mut unassigned, |omitted| format!("and {omitted} more"));
                 batch.warnings.extend(unassigned);
                 let keys = batch.intents.iter().map(WriteIntent::key);
                 let replica_warning = request.wait_for_replica(keys.zip(&written)).await;
@@ -85,7 +85,7 @@ pub(crate) async fn execute(
             Err(error) => Err(error),
         }
     };
-    match documents {
+    match result {
         Ok(response) if batch.violations.is_empty() => Ok(response),
         Ok(_) => Err(batch.into_problem(Vec::new())),
         Err(BatchError::Intents(errors)) => Err(batch.into_problem(errors)),
@@ -105,12 +105,12 @@ fn probe_warnings(request: &AuthenticatedRequest, intents: &[WriteIntent]) -> Ve
         WriteOp::Delete(_) => None,
     });
     let mut warnings = warnings.collect();
-    truncate_list(&mut warnings, |more| format!("and {more} more"));
+    truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
     warnings
 }
 
 /// Parses the `dryRun` parameter, which is enabled by `true` or, as in Kubernetes, `All`.
-fn dry_run(request: &AuthenticatedRequest) -> Result<bool, Problem> {
+fn parse_dry_run(request: &AuthenticatedRequest) -> Result<bool, Problem> {
     match request.parameter("dryRun") {
         None | Some("false") => Ok(false),
         Some("true" | "All") => Ok(true),
@@ -140,8 +140,8 @@ fn dry_run_response(
     batch: &ParsedBatch,
     results: Vec<DryRunResult>,
 ) -> Response {
-    let keys = authz::redaction_mode(&request.identity);
-    let to_json = |resource: &Resource| redact::universal(resource, keys);
+    let redaction = authz::redaction_mode(&request.identity);
+    let to_json = |resource: &Resource| redact::universal(resource, redaction);
     let documents = batch.indexed().zip(results);
     let documents = documents.map(|((index, intent), result)| {
         let (before, after) = (
@@ -191,13 +191,13 @@ impl ParsedBatch {
 
     fn from_documents(entries: Vec<ParsedDocument>) -> Self {
         let (mut intents, mut indexes) = (Vec::new(), Vec::new());
-        let (mut invalid_fields, mut invalid_count) = (Vec::new(), 0);
+        let (mut parameters, mut invalid_count) = (Vec::new(), 0);
         let mut warnings = Vec::new();
         for (index, entry) in entries.into_iter().enumerate() {
             match entry {
                 ParsedDocument::Resource(document) => {
                     let key = &document.resource.key;
-                    let document_warnings = decode::warnings(&document).into_iter();
+                    let document_warnings = decode::collect_warnings(&document).into_iter();
                     warnings.extend(document_warnings.map(|warning| format!("{key}: {warning}")));
                     intents.push(put_intent(document.resource));
                     indexes.push(index);
@@ -209,9 +209,9 @@ impl ParsedBatch {
                     invalid_count += 1;
                     let resource = Some(invalid.location.resource).filter(|name| !name.is_empty());
                     // Violations beyond the limit are not reported.
-                    let remaining = (MAX_LISTED + 1).saturating_sub(invalid_fields.len());
+                    let remaining = (MAX_LISTED + 1).saturating_sub(parameters.len());
                     let violations = invalid.violations.into_iter().take(remaining);
-                    invalid_fields.extend(violations.map(|violation| Parameter {
+                    parameters.extend(violations.map(|violation| Parameter {
                         field: violation.field,
                         reason: violation.reason,
                         document: Some(index),
@@ -220,11 +220,11 @@ impl ParsedBatch {
                 }
             }
         }
-        truncate_list(&mut warnings, |more| format!("and {more} more"));
+        truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
         Self {
             intents,
             indexes,
-            violations: invalid_fields,
+            violations: parameters,
             invalid_count,
             warnings,
         }
@@ -279,12 +279,12 @@ impl ParsedBatch {
 }
 
 /// Truncates `list` so that the response cannot grow much larger than the request. Appends
-/// `last(omitted)` if anything was dropped.
-fn truncate_list<T>(list: &mut Vec<T>, last: impl FnOnce(usize) -> T) {
-    let more = list.len().saturating_sub(MAX_LISTED);
-    if more > 0 {
+/// `summary(omitted)` if anything was dropped.
+fn truncate_list<T>(list: &mut Vec<T>, summary: impl FnOnce(usize) -> T) {
+    let omitted = list.len().saturating_sub(MAX_LISTED);
+    if omitted > 0 {
         list.truncate(MAX_LISTED);
-        list.push(last(more));
+        list.push(summary(omitted));
     }
 }
 

@@ -12,33 +12,33 @@ use crate::inspect::hostnames;
 use crate::server::problem::{Problem, title};
 
 /// Source name of a request body in error messages.
-const BODY: &str = "request body";
+const SOURCE_NAME: &str = "request body";
 
-/// Decodes the body of a PUT to `url`.
-pub(crate) fn body(url: &ResourceKey, bytes: &[u8]) -> Result<Document, Problem> {
-    universal::from_request(bytes, url).map_err(|error| match error {
-        FormatError::Syntax { message, .. } => undecodable(url, &message),
-        FormatError::Invalid(documents) => match wrong_type(bytes, url) {
+/// Decodes the body of a PUT of one resource. `url_key` is the resource that the URL names.
+pub(crate) fn decode_body(url_key: &ResourceKey, bytes: &[u8]) -> Result<Document, Problem> {
+    universal::from_request(bytes, url_key).map_err(|error| match error {
+        FormatError::Syntax { message, .. } => undecodable_problem(url_key, &message),
+        FormatError::Invalid(documents) => match type_mismatch_problem(bytes, url_key) {
             Some(problem) => problem,
             None => {
                 let mut violations = Violations::new();
                 documents
                     .into_iter()
                     .for_each(|document| violations.extend(document.violations));
-                invalid(url, violations)
+                violations_to_problem(url_key, violations)
             }
         },
     })
 }
 
 /// Builds Kuma's error for a body that cannot be decoded (control-plane-api §7).
-fn undecodable(url: &ResourceKey, message: &str) -> Problem {
-    Problem::bad_request(format!("invalid {} object: {message:?}", url.kind))
+fn undecodable_problem(url_key: &ResourceKey, message: &str) -> Problem {
+    Problem::bad_request(format!("invalid {} object: {message:?}", url_key.kind))
 }
 
 /// Reports only the type mismatch if the body has another type, because field errors would refer to
 /// the wrong kind.
-fn wrong_type(bytes: &[u8], url: &ResourceKey) -> Option<Problem> {
+fn type_mismatch_problem(bytes: &[u8], url_key: &ResourceKey) -> Option<Problem> {
     #[derive(Deserialize)]
     struct Header {
         #[serde(default)]
@@ -46,13 +46,14 @@ fn wrong_type(bytes: &[u8], url: &ResourceKey) -> Option<Problem> {
     }
     let header: Header = serde_json::from_slice(bytes).ok()?;
     let reason = "type from the URL has to be the same as in body";
-    (header.r#type != url.kind.as_str())
+    (header.r#type != url_key.kind.as_str())
         .then(|| Problem::invalid_field(title::PROCESS, "type", reason))
 }
 
-/// A name or mesh that differs from the URL is a validation error. Undecodable fields are a bad
-/// request, as in Kuma, but with the field paths added.
-fn invalid(url: &ResourceKey, violations: Violations) -> Problem {
+/// Converts field violations to an error response. A name or mesh that differs from the URL is a
+/// validation error. Undecodable fields are a bad request, as in Kuma, but with the field paths
+/// added.
+fn violations_to_problem(url_key: &ResourceKey, violations: Violations) -> Problem {
     let is_metadata = |field: &str| matches!(field, "name" | "mesh");
     if violations
         .iter()
@@ -60,7 +61,7 @@ fn invalid(url: &ResourceKey, violations: Violations) -> Problem {
     {
         return Problem::invalid(title::PROCESS, violations);
     }
-    let bad_request = undecodable(url, &violations.to_string());
+    let bad_request = undecodable_problem(url_key, &violations.to_string());
     Problem {
         title: bad_request.title,
         detail: bad_request.detail,
@@ -68,17 +69,18 @@ fn invalid(url: &ResourceKey, violations: Violations) -> Problem {
     }
 }
 
-/// Returns the warnings for an accepted document: duplicate keys, surprising fields and inline
-/// secrets.
-pub(crate) fn warnings(document: &Document) -> Vec<String> {
+/// Returns the warnings for an accepted document: those found while parsing (duplicate keys,
+/// unknown labels, a kind that has no effect), the kind's own warnings about the spec, invalid
+/// service hostnames and inline secrets.
+pub(crate) fn collect_warnings(document: &Document) -> Vec<String> {
     let resource = &document.resource;
-    let repeated = document.warnings.iter();
-    let mut warnings: Vec<String> = repeated.map(ToString::to_string).collect();
-    let surprising = resource.kind.warnings(&resource.spec).unwrap_or_default();
-    warnings.extend(surprising.iter().map(ToString::to_string));
+    let parse_warnings = document.warnings.iter();
+    let mut warnings: Vec<String> = parse_warnings.map(ToString::to_string).collect();
+    let spec_warnings = resource.kind.warnings(&resource.spec).unwrap_or_default();
+    warnings.extend(spec_warnings.iter().map(ToString::to_string));
     warnings.extend(hostnames::invalid_hostname_warnings(resource));
-    let private = redact::scan_spec(resource.kind, &resource.spec).private;
-    warnings.extend(private.into_iter().map(|field| {
+    let sensitive_fields = redact::scan_spec(resource.kind, &resource.spec).newly_masked;
+    warnings.extend(sensitive_fields.into_iter().map(|field| {
         format!("{field}: contains sensitive data in plaintext; store it in a Secret and reference it with `secret`")
     }));
     warnings
@@ -88,7 +90,7 @@ pub(crate) fn warnings(document: &Document) -> Vec<String> {
 ///
 /// # Errors
 /// Returns 400 if the body as a whole is not YAML or JSON.
-pub(crate) fn documents(bytes: &[u8]) -> Result<Vec<ParsedDocument>, Problem> {
+pub(crate) fn decode_documents(bytes: &[u8]) -> Result<Vec<ParsedDocument>, Problem> {
     let text = std::str::from_utf8(bytes).map_err(|error| {
         Problem::bad_request(format!("request body is not valid UTF-8: {error}"))
     })?;
@@ -96,7 +98,7 @@ pub(crate) fn documents(bytes: &[u8]) -> Result<Vec<ParsedDocument>, Problem> {
         mode: ParseMode::Write,
         ..ReadOptions::default()
     };
-    format::entries(text, BODY, &options).map_err(|error| match error {
+    format::parse_documents(text, SOURCE_NAME, &options).map_err(|error| match error {
         FormatError::Syntax { message, .. } => {
             Problem::bad_request(format!("request body is not valid YAML or JSON: {message}"))
         }
@@ -108,7 +110,7 @@ pub(crate) fn documents(bytes: &[u8]) -> Result<Vec<ParsedDocument>, Problem> {
 ///
 /// # Errors
 /// Returns the error from `parse`, or 503 if the pool is overloaded.
-pub(crate) async fn on_blocking_pool<T: Send + 'static>(
+pub(crate) async fn parse_on_blocking_pool<T: Send + 'static>(
     body: &Bytes,
     parse: impl FnOnce(&[u8]) -> Result<T, Problem> + Send + 'static,
 ) -> Result<T, Problem> {
@@ -134,7 +136,7 @@ name: m
 type: Nope
 name: b
 ";
-        let documents = documents(text.as_bytes()).unwrap();
+        let documents = decode_documents(text.as_bytes()).unwrap();
         assert_eq!(documents.len(), 3);
         let violations = |entry: &ParsedDocument| match entry {
             ParsedDocument::Invalid(invalid) => invalid.violations.to_string(),
@@ -148,8 +150,8 @@ name: b
 
     #[test]
     fn malformed_body_is_rejected() {
-        assert_eq!(documents(b"a: [").unwrap_err().status, 400);
-        assert_eq!(documents(&[0xff]).unwrap_err().status, 400);
-        assert!(documents(b"").unwrap().is_empty());
+        assert_eq!(decode_documents(b"a: [").unwrap_err().status, 400);
+        assert_eq!(decode_documents(&[0xff]).unwrap_err().status, 400);
+        assert!(decode_documents(b"").unwrap().is_empty());
     }
 }

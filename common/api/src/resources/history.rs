@@ -92,7 +92,7 @@ async fn try_undo(request: &AuthenticatedRequest, revisions: &str) -> Result<Res
     let mut intents = Vec::new();
     let mut conflicts = Vec::new();
     for change in &changes {
-        match reverse(&view, change) {
+        match undo_intent(&view, change) {
             Ok(intent) => intents.extend(intent),
             Err(reason) => conflicts.push(Parameter {
                 reason,
@@ -143,7 +143,7 @@ fn controls_access(view: &View, key: &ResourceKey) -> bool {
 
 /// Returns the intent that undoes a change, or `None` if the resource is already in its old state.
 /// Fails if the resource has changed again since.
-fn reverse(view: &View, change: &ResourceChange) -> Result<Option<WriteIntent>, String> {
+fn undo_intent(view: &View, change: &ResourceChange) -> Result<Option<WriteIntent>, String> {
     let current = view.get(&change.key);
     if same_content(current, change.before.as_ref()) {
         return Ok(None);

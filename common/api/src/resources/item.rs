@@ -35,8 +35,9 @@ pub(crate) async fn put(
     let precondition = Precondition::from_headers(&request.headers)?;
     let key = ResourceKey::new(kind.name, mesh, name);
     let document =
-        decode::on_blocking_pool(&request.body, move |body| decode::body(&key, body)).await?;
-    let mut warnings = decode::warnings(&document);
+        decode::parse_on_blocking_pool(&request.body, move |body| decode::decode_body(&key, body))
+            .await?;
+    let mut warnings = decode::collect_warnings(&document);
     warnings.extend(probe_warning::for_first_probe(
         &request.api.store.view(),
         &document.resource,

@@ -27,7 +27,7 @@ pub(crate) struct ListQuery {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum GatewayFilter {
     Any,
-    No,
+    NonGateway,
     Builtin,
     Delegated,
 }
@@ -136,9 +136,9 @@ impl ListQuery {
         };
         let networking = spec.networking.unwrap_or_default();
         let gateway_matches = match (self.gateway, &networking.gateway) {
-            (None, _) | (Some(GatewayFilter::Any), Some(_)) | (Some(GatewayFilter::No), None) => {
-                true
-            }
+            (None, _)
+            | (Some(GatewayFilter::Any), Some(_))
+            | (Some(GatewayFilter::NonGateway), None) => true,
             (Some(GatewayFilter::Builtin), Some(gateway)) => {
                 gateway.r#type() == GatewayType::Builtin
             }
@@ -192,7 +192,7 @@ fn parse_gateway(value: &str, template: &str) -> Result<Option<GatewayFilter>, P
     match value {
         "" => Ok(None),
         "true" => Ok(Some(GatewayFilter::Any)),
-        "false" => Ok(Some(GatewayFilter::No)),
+        "false" => Ok(Some(GatewayFilter::NonGateway)),
         "builtin" => Ok(Some(GatewayFilter::Builtin)),
         "delegated" => Ok(Some(GatewayFilter::Delegated)),
         // The misspelling matches Kuma.

@@ -60,7 +60,7 @@ impl WriteIntent {
     }
 
     /// Returns the key and its new spec, which is `None` for a delete.
-    fn effect(&self) -> (&ResourceKey, Option<&[u8]>) {
+    fn key_and_spec(&self) -> (&ResourceKey, Option<&[u8]>) {
         match &self.op {
             WriteOp::Put(parsed) => (&parsed.key, Some(&parsed.spec)),
             WriteOp::Delete(key) => (key, None),
@@ -95,12 +95,12 @@ pub(crate) fn plan(
     input: PlanInput<'_>,
     intents: &[WriteIntent],
 ) -> Result<Proposal, Vec<IntentError>> {
-    let after = ProjectedState::new(input.view, intents.iter().map(WriteIntent::effect))
+    let after = ProjectedState::new(input.view, intents.iter().map(WriteIntent::key_and_spec))
         .with_labels(intents.iter().filter_map(WriteIntent::labels));
-    let mut draft = Draft::new(intents);
+    let mut builder = ProposalBuilder::new(intents);
     let mut errors = Vec::new();
     for (index, intent) in intents.iter().enumerate() {
-        if let Err(problem) = draft.add(input, &after, intent) {
+        if let Err(problem) = builder.add(input, &after, intent) {
             errors.push(IntentError { index, problem });
         }
     }
@@ -111,7 +111,7 @@ pub(crate) fn plan(
         match lockout::check(input.view, &after, input.writer, input.now) {
             Ok(guards) => guards
                 .into_iter()
-                .for_each(|change| draft.add_dependent(change)),
+                .for_each(|change| builder.add_dependent(change)),
             Err(reason) => errors.push(IntentError {
                 index,
                 problem: Problem::invalid_field(title::PROCESS, "name", reason),
@@ -121,7 +121,7 @@ pub(crate) fn plan(
     if !errors.is_empty() {
         return Err(errors);
     }
-    let mut proposal = draft.finish();
+    let mut proposal = builder.finish();
     let metadata = input
         .admission_hooks
         .metadata_updates(input.view, &proposal.changes);
@@ -130,7 +130,7 @@ pub(crate) fn plan(
 }
 
 /// A proposal under construction. Each key appears at most once.
-struct Draft {
+struct ProposalBuilder {
     changes: Vec<Change>,
     /// Keys that the caller writes explicitly.
     requested: BTreeSet<ResourceKey>,
@@ -141,7 +141,7 @@ struct Draft {
     meshes: BTreeSet<String>,
 }
 
-impl Draft {
+impl ProposalBuilder {
     fn new(intents: &[WriteIntent]) -> Self {
         let meshes = intents.iter().filter_map(|intent| match &intent.op {
             WriteOp::Put(parsed) if parsed.key.kind.as_str() == Mesh::DESCRIPTOR.name => {
@@ -200,8 +200,10 @@ impl Draft {
         }
         let resource = admit_resource(input.mode, parsed, stored)?;
         if *input.mode == Mode::Global {
-            self.metadata
-                .extend(system_change::in_use(input.view, &parsed.kind.descriptor));
+            self.metadata.extend(system_change::mark_in_use(
+                input.view,
+                &parsed.kind.descriptor,
+            ));
         }
         if stored.is_none() {
             self.guard_mesh(input.view, &resource.key.mesh);

@@ -9,7 +9,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::server::problem::Problem;
 
 /// Response header with the store revision that the request read or created.
-pub(crate) const REVISION: HeaderName = HeaderName::from_static("x-torii-revision");
+pub(crate) const REVISION_HEADER: HeaderName = HeaderName::from_static("x-torii-revision");
 
 /// Condition that the stored resource must meet for a write to apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,17 +59,20 @@ impl Precondition {
 
     /// Returns 412 if the stored resource does not meet the precondition.
     pub(crate) fn check(self, key: &ResourceKey, stored: Option<&Resource>) -> Result<(), Problem> {
-        let found = stored.map(|resource| resource.modified.revision);
-        let holds = match self {
+        let stored_revision = stored.map(|resource| resource.modified.revision);
+        let is_met = match self {
             Self::None => true,
-            Self::Exists => found.is_some(),
-            Self::Modified(expected) => found == Some(expected),
-            Self::Absent => found.is_none(),
+            Self::Exists => stored_revision.is_some(),
+            Self::Modified(expected) => stored_revision == Some(expected),
+            Self::Absent => stored_revision.is_none(),
         };
-        if holds {
+        if is_met {
             Ok(())
         } else {
-            Err(Problem::stale(key, found.map(|revision| revision.0)))
+            Err(Problem::stale(
+                key,
+                stored_revision.map(|revision| revision.0),
+            ))
         }
     }
 }
@@ -81,7 +84,7 @@ fn invalid_if_match() -> Problem {
 }
 
 /// Header that makes a write safe to retry. The client chooses a unique value for each request.
-const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+const IDEMPOTENCY_KEY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// Returns the request's idempotency key, if it has one.
 ///
@@ -90,7 +93,7 @@ const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 pub(crate) fn idempotency_key(
     request: &AuthenticatedRequest,
 ) -> Result<Option<IdempotencyKey>, Problem> {
-    let Some(key) = request.headers.get(IDEMPOTENCY_KEY) else {
+    let Some(key) = request.headers.get(IDEMPOTENCY_KEY_HEADER) else {
         return Ok(None);
     };
     let key = key

@@ -14,16 +14,17 @@ use torii_store::{Error as StoreError, RevisionUnavailable, View};
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::pagination::{ListQuery, next_query};
 use crate::resources::plan::require_mesh;
-use crate::resources::precondition::{REVISION, etag};
+use crate::resources::precondition::{REVISION_HEADER, etag};
 use crate::server::problem::{Problem, title};
 use crate::{authn::authz, resources::redact, server::json};
 
 /// Returns the view selected by the `consistency` and `revision` query parameters.
-pub(crate) async fn view(request: &AuthenticatedRequest) -> Result<View, Problem> {
+pub(crate) async fn requested_view(request: &AuthenticatedRequest) -> Result<View, Problem> {
     select_view(request, |revision| request.api.store.view_at(revision)).await
 }
 
-/// Like `view`, but uses the longer history that is retained for kinds that operators write.
+/// Like `requested_view`, but uses the longer history that is retained for kinds that operators
+/// write.
 async fn view_for_kind(request: &AuthenticatedRequest, kind: &Descriptor) -> Result<View, Problem> {
     let store = &request.api.store;
     select_view(request, |revision| match kind.sync.is_zone_owned() {
@@ -66,6 +67,7 @@ pub(crate) fn revision_unavailable(error: &RevisionUnavailable) -> Problem {
     Problem::new(StatusCode::GONE, title::RETRIEVE, detail)
 }
 
+/// Returns the latest state, or this node's local state with `consistency=stale`.
 pub(crate) async fn current_view(request: &AuthenticatedRequest) -> Result<View, Problem> {
     match request.parameter("consistency") {
         Some("stale") => Ok(request.api.store.view()),
@@ -175,7 +177,7 @@ pub(crate) fn next_url(request: &AuthenticatedRequest, offset: usize) -> String 
 pub(crate) fn with_revision(mut response: Response, revision: Revision) -> Response {
     response
         .headers_mut()
-        .insert(REVISION, HeaderValue::from(revision.0));
+        .insert(REVISION_HEADER, HeaderValue::from(revision.0));
     response
 }
 

@@ -80,7 +80,10 @@ pub fn remove(stored: &Resource) -> Change {
 
 /// Splits changes into proposals that fit the store's size limit. The metadata goes into the last
 /// proposal, so it is written only after all changes.
-pub fn proposals(changes: Vec<Change>, metadata: BTreeMap<String, Option<Bytes>>) -> Vec<Proposal> {
+pub fn split_into_proposals(
+    changes: Vec<Change>,
+    metadata: BTreeMap<String, Option<Bytes>>,
+) -> Vec<Proposal> {
     let mut proposals = Vec::new();
     let mut current = Proposal::default();
     let mut size = 0;
@@ -103,12 +106,12 @@ pub fn proposals(changes: Vec<Change>, metadata: BTreeMap<String, Option<Bytes>>
 /// Returns the metadata entry that records that the global control plane has stored resources of an
 /// opaque kind. From then on, an empty set means that there are none, not that they have yet to be
 /// imported. Returns `None` if the entry exists or the kind is not opaque.
-pub fn in_use(view: &View, kind: &Descriptor) -> Option<(String, Option<Bytes>)> {
+pub fn mark_in_use(view: &View, kind: &Descriptor) -> Option<(String, Option<Bytes>)> {
     let key = in_use_key(kind);
     (kind.is_opaque() && view.metadata_value(&key).is_none()).then_some((key, Some(Bytes::new())))
 }
 
-/// Returns whether an empty set of this kind is authoritative (see [`in_use`]).
+/// Returns whether an empty set of this kind is authoritative (see [`mark_in_use`]).
 pub fn is_complete(view: &View, kind: &Descriptor) -> bool {
     !kind.is_opaque() || view.metadata_value(&in_use_key(kind)).is_some()
 }
@@ -117,7 +120,8 @@ fn in_use_key(kind: &Descriptor) -> String {
     format!("in-use/{}", kind.name)
 }
 
-/// A resource from another control plane keeps its original creation stamp, if it has one.
+/// Returns an unconditional write. A resource from another control plane keeps its original
+/// creation stamp, if it has one.
 fn put(resource: Resource) -> Change {
     let created = (resource.created.revision > Revision::ZERO).then_some(resource.created);
     Change {
@@ -186,7 +190,7 @@ mod tests {
             create(large)
         };
         let metadata = BTreeMap::from([("m".to_owned(), None)]);
-        let proposals = proposals(vec![large(), large(), large()], metadata.clone());
+        let proposals = split_into_proposals(vec![large(), large(), large()], metadata.clone());
         let sizes: Vec<_> = proposals
             .iter()
             .map(|proposal| proposal.changes.len())
@@ -201,8 +205,8 @@ mod tests {
 
     #[test]
     fn empty_batch_yields_proposal_only_with_metadata() {
-        assert!(proposals(Vec::new(), BTreeMap::new()).is_empty());
+        assert!(split_into_proposals(Vec::new(), BTreeMap::new()).is_empty());
         let metadata = BTreeMap::from([("m".to_owned(), Some(Bytes::new()))]);
-        assert_eq!(proposals(Vec::new(), metadata).len(), 1);
+        assert_eq!(split_into_proposals(Vec::new(), metadata).len(), 1);
     }
 }

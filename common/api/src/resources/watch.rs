@@ -74,9 +74,9 @@ pub(crate) async fn watch(request: AuthenticatedRequest) -> Response {
     }
     match start_watch(&request) {
         Ok((filter, watch)) => {
-            let first = resync_if_rolled_back(&request, watch.last_revision()).await;
+            let initial_event = resync_if_rolled_back(&request, watch.last_revision()).await;
             let reader = Reader {
-                first,
+                initial_event,
                 ..Reader::new(watch, filter, Arc::clone(&request.api.watch_cache))
             };
             let lines = stream::unfold(Some(reader), |reader| async {
@@ -85,8 +85,10 @@ pub(crate) async fn watch(request: AuthenticatedRequest) -> Response {
                 Some((line, (!reader.ended).then_some(reader)))
             });
             let mut response = Response::new(Body::from_stream(request.while_authorized(lines)));
-            let lines = HeaderValue::from_static("application/x-ndjson");
-            response.headers_mut().insert(header::CONTENT_TYPE, lines);
+            let content_type = HeaderValue::from_static("application/x-ndjson");
+            response
+                .headers_mut()
+                .insert(header::CONTENT_TYPE, content_type);
             read::with_revision(response, request.api.store.view().revision())
         }
         Err(problem) => problem.into_response(),
@@ -98,14 +100,14 @@ pub(crate) async fn watch(request: AuthenticatedRequest) -> Response {
 /// and the client keeps waiting.
 async fn resync_if_rolled_back(
     request: &AuthenticatedRequest,
-    seen: Revision,
+    client_revision: Revision,
 ) -> Option<StoreEvent> {
     let store = &request.api.store;
-    if seen <= store.view().revision() {
+    if client_revision <= store.view().revision() {
         return None;
     }
     let newest = store.linearizable().await.ok()?;
-    (seen > newest.revision()).then_some(StoreEvent::Snapshot(newest))
+    (client_revision > newest.revision()).then_some(StoreEvent::Snapshot(newest))
 }
 
 type Kinds = BTreeSet<&'static str>;
@@ -163,7 +165,7 @@ fn start_watch(request: &AuthenticatedRequest) -> Result<(WatchFilter, Watch), P
 /// State of one watcher's stream.
 struct Reader {
     /// Event to send before those from `watch`.
-    first: Option<StoreEvent>,
+    initial_event: Option<StoreEvent>,
     watch: Watch,
     filter: WatchFilter,
     cache: Arc<WatchEventCache>,
@@ -178,7 +180,7 @@ struct Reader {
 impl Reader {
     fn new(watch: Watch, filter: WatchFilter, cache: Arc<WatchEventCache>) -> Self {
         Self {
-            first: None,
+            initial_event: None,
             watch,
             filter,
             cache,
@@ -200,8 +202,8 @@ impl Reader {
     async fn poll_line(&mut self) -> Option<Result<Bytes, serde_json::Error>> {
         let due = self.last_sent + PROGRESS_INTERVAL;
         loop {
-            let event = match (self.first.take(), self.skipped_epoch) {
-                (Some(first), _) => first,
+            let event = match (self.initial_event.take(), self.skipped_epoch) {
+                (Some(initial_event), _) => initial_event,
                 (None, None) => self.watch.next().await?,
                 // Checked before polling, because a steady stream of changes would keep the timeout
                 // from firing.

@@ -158,8 +158,8 @@ pub(crate) async fn commit_all(
 ) -> Result<Vec<CommittedWrite>, BatchError> {
     authorize(principal.identity(), intents)?;
     for attempt in 0..MAX_ATTEMPTS {
-        let latest = attempt > 0 || needs_latest(intents);
-        let view = if latest {
+        let use_latest = attempt > 0 || needs_latest_state(intents);
+        let view = if use_latest {
             api.store.linearizable().await.map_err(read_error)?
         } else {
             api.store.view()
@@ -169,12 +169,12 @@ pub(crate) async fn commit_all(
         if let Some(idempotency_key) = idempotency_key
             && let Some(committed) = view.cached_result(idempotency_key).map_err(Problem::from)?
         {
-            return Ok(results(intents, &view, &committed));
+            return Ok(committed_writes(intents, &view, &committed));
         }
         let planned = match plan_proposal(api, principal, &view, intents) {
             Ok(proposal) => proposal,
             // Local state may be stale, so reject only on the basis of the latest state.
-            Err(_) if !latest => continue,
+            Err(_) if !use_latest => continue,
             Err(errors) => return Err(BatchError::Intents(errors)),
         };
         let mut proposal = Proposal {
@@ -193,7 +193,7 @@ pub(crate) async fn commit_all(
         match proposed {
             Ok(committed) => {
                 delete_orphans(api, &principal.identity().to_string(), intents).await;
-                return Ok(results(intents, &view, &committed));
+                return Ok(committed_writes(intents, &view, &committed));
             }
             Err(StoreError::Conflict { key, found }) => {
                 let conflicting = intents.iter().find(|intent| *intent.key() == key);
@@ -293,7 +293,7 @@ fn is_own_resource(identity: &Identity, key: &ResourceKey) -> bool {
 /// Returns whether the intents must be planned against the latest state, because their validation
 /// reads resources that the proposal's preconditions do not cover. This applies to deletes, the
 /// mutually exclusive ExternalService and RateLimit, user token keys, and zone-scoped resources.
-fn needs_latest(intents: &[WriteIntent]) -> bool {
+fn needs_latest_state(intents: &[WriteIntent]) -> bool {
     let exclusive = [ExternalService::DESCRIPTOR.name, RateLimit::DESCRIPTOR.name];
     let is_scoped = |op: &WriteOp| match op {
         WriteOp::Put(parsed) => parsed.labels.contains_key(label::ZONES),
@@ -333,7 +333,11 @@ fn read_error(error: StoreError) -> Problem {
 }
 
 /// Returns the result of each intent. A proposal starts with the requested changes, in order.
-fn results(intents: &[WriteIntent], before: &View, committed: &Committed) -> Vec<CommittedWrite> {
+fn committed_writes(
+    intents: &[WriteIntent],
+    before: &View,
+    committed: &Committed,
+) -> Vec<CommittedWrite> {
     let written = intents.iter().enumerate().map(|(index, intent)| {
         let outcome = committed.outcomes.get(index).copied();
         let outcome = outcome.unwrap_or(Outcome::Unchanged);

@@ -31,7 +31,7 @@ impl IntoResponse for RequestRejection {
     }
 }
 
-const UNSUPPORTED: RequestRejection = RequestRejection::Plain(
+const UNSUPPORTED_MEDIA_TYPE: RequestRejection = RequestRejection::Plain(
     StatusCode::UNSUPPORTED_MEDIA_TYPE,
     "415: Unsupported Media Type",
 );
@@ -65,7 +65,7 @@ pub(crate) fn media_type(headers: &HeaderMap) -> Option<String> {
 pub(crate) fn require_json(headers: &HeaderMap) -> Result<(), RequestRejection> {
     match media_type(headers).as_deref() {
         Some("application/json") => Ok(()),
-        _ => Err(UNSUPPORTED),
+        _ => Err(UNSUPPORTED_MEDIA_TYPE),
     }
 }
 
@@ -76,12 +76,12 @@ pub(crate) fn require_yaml_or_json(headers: &HeaderMap) -> Result<(), RequestRej
             "application/json" | "application/yaml" | "application/x-yaml" | "text/yaml"
             | "text/x-yaml",
         ) => Ok(()),
-        _ => Err(UNSUPPORTED),
+        _ => Err(UNSUPPORTED_MEDIA_TYPE),
     }
 }
 
 /// Rejects a request whose `Accept` header excludes JSON. A missing header accepts everything.
-pub(crate) fn accepts_json(headers: &HeaderMap) -> Result<(), RequestRejection> {
+pub(crate) fn require_accepts_json(headers: &HeaderMap) -> Result<(), RequestRejection> {
     let mut has_accept = false;
     for value in headers.get_all(header::ACCEPT) {
         has_accept = true;
@@ -124,13 +124,13 @@ mod tests {
 
     #[test]
     fn accept_ranges_that_include_json_are_allowed() {
-        assert!(accepts_json(&HeaderMap::new()).is_ok());
+        assert!(require_accepts_json(&HeaderMap::new()).is_ok());
         for accept in ["application/json", "text/html, */*;q=0.1", "application/*"] {
             assert!(
-                accepts_json(&headers_with(header::ACCEPT, accept)).is_ok(),
+                require_accepts_json(&headers_with(header::ACCEPT, accept)).is_ok(),
                 "{accept}"
             );
         }
-        assert!(accepts_json(&headers_with(header::ACCEPT, "text/yaml")).is_err());
+        assert!(require_accepts_json(&headers_with(header::ACCEPT, "text/yaml")).is_err());
     }
 }

@@ -62,14 +62,14 @@ fn system_routes() -> Routes {
             "/",
             READ,
             any(|request: AuthenticatedRequest| async move {
-                index::document(&request, Action::ReadIndex, index::index)
+                index::respond_to_get(&request, Action::ReadIndex, index::index)
             }),
         )
         .route(
             "/config",
             [(Method::GET, Action::ReadControlPlaneConfig)],
             any(|request: AuthenticatedRequest| async move {
-                index::document(
+                index::respond_to_get(
                     &request,
                     Action::ReadControlPlaneConfig,
                     index::configuration,
@@ -80,30 +80,30 @@ fn system_routes() -> Routes {
             "/who-am-i",
             READ,
             any(|request: AuthenticatedRequest| async move {
-                index::document(&request, Action::ReadIndex, index::who_am_i)
+                index::respond_to_get(&request, Action::ReadIndex, index::who_am_i)
             }),
         )
         .route(
             "/_resources",
             READ,
             any(|request: AuthenticatedRequest| async move {
-                index::document(&request, Action::ReadIndex, index::kinds)
+                index::respond_to_get(&request, Action::ReadIndex, index::kinds)
             }),
         )
         .route(
             "/tokens/dataplane",
             [(Method::POST, Action::GenerateDataplaneToken)],
-            any(tokens::dataplane),
+            any(tokens::issue_dataplane_token),
         )
         .route(
             "/tokens/zone",
             [(Method::POST, Action::GenerateZoneToken)],
-            any(tokens::zone),
+            any(tokens::issue_zone_token),
         )
         .route(
             "/tokens/user",
             [(Method::POST, Action::GenerateUserToken)],
-            any(tokens::user),
+            any(tokens::issue_user_token),
         )
         .route(
             "/torii/tokens",
@@ -226,7 +226,7 @@ async fn handle_list(
     if request.method != Method::GET {
         return http_errors::method_not_allowed("GET");
     }
-    if let Err(rejection) = http_errors::accepts_json(&request.headers) {
+    if let Err(rejection) = http_errors::require_accepts_json(&request.headers) {
         return rejection.into_response();
     }
     read::list(kind, mesh, request)
@@ -240,7 +240,7 @@ async fn handle_resource(
     name: &str,
     request: &AuthenticatedRequest,
 ) -> Response {
-    if let Err(rejection) = http_errors::accepts_json(&request.headers) {
+    if let Err(rejection) = http_errors::require_accepts_json(&request.headers) {
         return rejection.into_response();
     }
     match request.method {
@@ -267,13 +267,13 @@ async fn enforce_timeout(State(api): State<Api>, request: Request, next: Next) -
 
 /// Treats `/meshes/` as `/meshes` (control-plane-api §2).
 fn without_trailing_slash(mut request: Request) -> Request {
-    if let Some(uri) = trimmed(request.uri()) {
+    if let Some(uri) = trim_trailing_slash(request.uri()) {
         *request.uri_mut() = uri;
     }
     request
 }
 
-fn trimmed(uri: &Uri) -> Option<Uri> {
+fn trim_trailing_slash(uri: &Uri) -> Option<Uri> {
     let path = uri
         .path()
         .strip_suffix('/')

@@ -21,7 +21,7 @@ use crate::server::problem::{Problem, title};
 use crate::tokens::token_records::{self, TokenRecord};
 use crate::tokens::{DataplaneRequest, UserRequest, ZoneRequest};
 
-pub(crate) async fn dataplane(
+pub(crate) async fn dataplane_token(
     request: &AuthenticatedRequest,
     body: DataplaneRequest,
     lifetime: Duration,
@@ -58,7 +58,7 @@ pub(crate) async fn dataplane(
     .await
 }
 
-pub(crate) async fn zone(
+pub(crate) async fn zone_token(
     request: &AuthenticatedRequest,
     body: ZoneRequest,
     lifetime: Duration,
@@ -71,7 +71,7 @@ pub(crate) async fn zone(
     issue(request, &claims, lifetime, (&claims.zone, "", permissions)).await
 }
 
-pub(crate) async fn user(
+pub(crate) async fn user_token(
     request: &AuthenticatedRequest,
     body: UserRequest,
     lifetime: Duration,

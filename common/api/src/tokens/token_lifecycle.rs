@@ -31,8 +31,9 @@ pub(crate) async fn list(request: AuthenticatedRequest) -> Response {
     }
     let response = async {
         request.require(Action::ReadAudit)?;
-        let view = read::view(&request).await?;
-        let tokens = token_records::tokens(&view, &request.api.keys.load(), Timestamp::now());
+        let view = read::requested_view(&request).await?;
+        let tokens =
+            token_records::unexpired_tokens(&view, &request.api.keys.load(), Timestamp::now());
         Ok(json::response(StatusCode::OK, &TokenList { tokens }))
     };
     response.await.unwrap_or_else(error_response)
@@ -78,16 +79,20 @@ async fn try_revoke(
     selector: &RevokeRequest,
 ) -> Result<Response, Problem> {
     let view = request.api.store.linearizable().await?;
-    let records = token_records::tokens(&view, &request.api.keys.load(), Timestamp::now());
+    let records =
+        token_records::unexpired_tokens(&view, &request.api.keys.load(), Timestamp::now());
     let selected = select_tokens(selector, records)?;
-    let mut lists: BTreeMap<TokenFamily, Vec<&str>> = BTreeMap::new();
+    let mut ids_by_family: BTreeMap<TokenFamily, Vec<&str>> = BTreeMap::new();
     for token in &selected {
-        lists.entry(token.family()).or_default().push(&token.id);
+        ids_by_family
+            .entry(token.family())
+            .or_default()
+            .push(&token.id);
     }
-    let intents: Vec<WriteIntent> = lists
+    let intents: Vec<WriteIntent> = ids_by_family
         .iter()
         .filter_map(|(family, ids)| {
-            add_revocations(&view, &family.revocations_in(&request.api.mode), ids)
+            add_revocations(&view, &family.revocations_for_mode(&request.api.mode), ids)
         })
         .collect();
     write::commit_all(
@@ -183,13 +188,13 @@ fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<Write
         .map(str::trim)
         .filter(|id| !id.is_empty())
         .collect();
-    let before = list.len();
+    let original_len = list.len();
     for id in ids {
         if !list.contains(id) {
             list.push(id);
         }
     }
-    if list.len() == before {
+    if list.len() == original_len {
         return None;
     }
     let secret = Secret {
@@ -232,16 +237,16 @@ async fn rotate_key(request: &AuthenticatedRequest) -> Result<Response, Problem>
         )
         .collect();
     older.sort_unstable();
-    let first = match (&*request.api.mode, &family) {
+    let first_serial = match (&*request.api.mode, &family) {
         (torii_resource::Mode::Zone(_), TokenFamily::Dataplane { .. }) => FIRST_ZONE_SERIAL,
         _ => 1,
     };
-    let next = older
+    let next_serial = older
         .last()
-        .map_or(first, |(newest, _)| (newest + 1).max(first));
-    sign::add_key(request, &family, next).await?;
+        .map_or(first_serial, |(newest, _)| (newest + 1).max(first_serial));
+    sign::add_key(request, &family, next_serial).await?;
     let response = RotateResponse {
-        key: family.signing_key(next).to_string(),
+        key: family.signing_key(next_serial).to_string(),
         older: older.into_iter().map(|(_, key)| key).collect(),
     };
     Ok(json::response(StatusCode::OK, &response))

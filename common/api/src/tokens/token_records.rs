@@ -61,7 +61,7 @@ pub fn record_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
 }
 
 /// Returns the unexpired tokens, including revoked ones, sorted by expiry.
-pub fn tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<TokenRecord> {
+pub fn unexpired_tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<TokenRecord> {
     let mut tokens: Vec<TokenRecord> = view
         .list(KIND)
         .filter_map(|record| decode(&record.spec))
@@ -79,7 +79,7 @@ pub fn tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<TokenRecord> {
 /// first. Dataplane tokens are evicted before user and zone tokens, because thousands of pods per
 /// day may each get a token.
 pub(crate) fn garbage_collect(view: &View, now: Timestamp) -> Vec<Change> {
-    let order = |record: &Bytes| {
+    let eviction_order = |record: &Bytes| {
         let token = decode(record).filter(|token| token.expires > now);
         token.map(|token| {
             let is_dataplane = matches!(token.family(), TokenFamily::Dataplane { .. });
@@ -88,7 +88,7 @@ pub(crate) fn garbage_collect(view: &View, now: Timestamp) -> Vec<Change> {
     };
     let mut records: Vec<_> = view
         .list(KIND)
-        .map(|record| (order(&record.spec), &record.key))
+        .map(|record| (eviction_order(&record.spec), &record.key))
         .collect();
     records.sort_unstable();
     let excess = (records.len() + 1).saturating_sub(MAX_RECORDS);

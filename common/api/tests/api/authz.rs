@@ -8,7 +8,7 @@ use torii_auth::Action;
 use tower::ServiceExt as _;
 
 use crate::crud::{GATEWAY, PATH};
-use crate::fixture::{Fixture, reader, request, zone_token};
+use crate::fixture::{Fixture, reader_token, request, zone_token};
 
 const ENDPOINTS: &[(&str, &str)] = &[
     ("GET", "/"),
@@ -34,16 +34,16 @@ async fn invalid_or_missing_token_returns_401_on_every_path() {
     let fixture = Fixture::global().await;
     let before = fixture.revision();
     let zone = format!("Bearer {}", zone_token());
-    let other_scheme = format!("Basic {}", reader());
+    let other_scheme = format!("Basic {}", reader_token());
     for authorization in ["", "Bearer abc", "Bearer ", &zone, &other_scheme] {
         for (method, path) in ENDPOINTS {
             if authorization.is_empty() && (*method, *path) == ("GET", "/") {
                 // Served anonymously; see the next test.
                 continue;
             }
-            let local = [("authorization", authorization), ("host", "localhost")];
+            let headers = [("authorization", authorization), ("host", "localhost")];
             let response = fixture
-                .send(request(method, path, Some(GATEWAY), &local))
+                .send(request(method, path, Some(GATEWAY), &headers))
                 .await;
             assert_eq!(
                 response.status, 401,
@@ -102,7 +102,7 @@ async fn reader_can_read_open_kinds_but_not_write() {
     let fixture = Fixture::global().await;
     fixture.put(PATH, GATEWAY).await;
     let before = fixture.revision();
-    let bearer = format!("Bearer {}", reader());
+    let bearer = format!("Bearer {}", reader_token());
     let bearer = [("authorization", bearer.as_str())];
     let secret = "/meshes/default/secrets/s";
     let user = r#"{"name":"jo","groups":["mesh-system:admin"],"validFor":"1h"}"#;
@@ -159,7 +159,7 @@ async fn extra_route_requires_authentication_and_authorization() {
         }),
     );
     let router = router_with(fixture.api.clone(), extra);
-    let reader_header = format!("Bearer {}", reader());
+    let reader_header = format!("Bearer {}", reader_token());
     for (authorization, status) in [
         (None, 200),
         (Some(reader_header.as_str()), 403),

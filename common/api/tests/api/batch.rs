@@ -8,7 +8,7 @@ use torii_resource::Kind as _;
 use torii_resource::kinds::{Mesh, Secret};
 use torii_store::{Change, KeyPrecondition, Op};
 
-use crate::fixture::{Fixture, TestResponse, empty, request};
+use crate::fixture::{Fixture, TestResponse, empty_resource, request};
 
 const PATH: &str = "/torii/resources";
 
@@ -112,7 +112,7 @@ async fn invalid_document_rejects_batch_and_all_errors_are_listed() {
     let response = apply(&fixture, &text).await;
     assert_eq!(response.status, 400, "{}", response.text());
     assert_eq!(fixture.revision(), before);
-    let found: Vec<_> = response.json()["invalid_parameters"]
+    let reported: Vec<_> = response.json()["invalid_parameters"]
         .as_array()
         .unwrap()
         .iter()
@@ -132,7 +132,10 @@ async fn invalid_document_rejects_batch_and_all_errors_are_listed() {
     ];
     for (document, resource, field) in expected {
         let entry = (document, resource.to_owned(), field.to_owned());
-        assert!(found.contains(&entry), "{entry:?} is not in {found:?}");
+        assert!(
+            reported.contains(&entry),
+            "{entry:?} is not in {reported:?}"
+        );
     }
     assert!(
         response.json()["detail"]
@@ -183,7 +186,7 @@ impl AdmissionHooks for AddSecretHook {
         if write.resource.key.kind.as_str() != Mesh::DESCRIPTOR.name {
             return Ok(Vec::new());
         }
-        let secret = empty::<Secret>(&write.resource.key.name, "key");
+        let secret = empty_resource::<Secret>(&write.resource.key.name, "key");
         if write.after.get(&secret.key).is_some() {
             return Ok(Vec::new());
         }
@@ -231,7 +234,7 @@ spec:
 #[tokio::test]
 async fn first_probe_on_stored_dataplane_warns_about_restart() {
     let fixture = Fixture::zone().await;
-    fixture.store(empty::<Mesh>("", "demo"), &[]).await;
+    fixture.store(empty_resource::<Mesh>("", "demo"), &[]).await;
     let dataplane = |probe: bool| {
         let mut inbound = json!({"port": 80, "servicePort": 81, "tags": {"kuma.io/service": "a"}});
         if probe {

@@ -3,7 +3,7 @@
 use serde_json::json;
 use torii_resource::kinds::Dataplane;
 
-use crate::fixture::{Fixture, empty};
+use crate::fixture::{Fixture, empty_resource};
 
 pub(crate) const GATEWAY: &str = r#"{"type":"MeshGateway","mesh":"default","name":"edge","selectors":[{"match":{"kuma.io/service":"edge"}}],"conf":{"listeners":[{"port":8080,"protocol":"HTTP"}]}}"#;
 pub(crate) const PATH: &str = "/meshes/default/meshgateways/edge";
@@ -23,10 +23,10 @@ async fn resource_is_created_read_replaced_and_deleted() {
         Some(format!("\"{first}\"").as_str())
     );
 
-    let got = fixture.get(PATH).await;
-    assert_eq!(got.status, 200);
-    assert_eq!(got.header("etag"), created.header("etag"));
-    let document = got.json();
+    let fetched = fixture.get(PATH).await;
+    assert_eq!(fetched.status, 200);
+    assert_eq!(fetched.header("etag"), created.header("etag"));
+    let document = fetched.json();
     assert_eq!(document["type"], "MeshGateway");
     assert_eq!(document["kri"], "kri_mgw_default___edge_");
     assert_eq!(document["labels"], json!({"kuma.io/mesh": "default"}));
@@ -133,7 +133,7 @@ async fn mesh_delete_cascades_unless_mesh_has_dataplanes() {
             r#"{"type":"Secret","mesh":"demo","name":"s","data":"YQ=="}"#,
         )
         .await;
-    let proxy = empty::<Dataplane>("default", "d");
+    let proxy = empty_resource::<Dataplane>("default", "d");
     fixture
         .store(
             proxy,
@@ -157,7 +157,7 @@ async fn zone_delete_removes_its_synced_resources() {
         .put("/zones/east", r#"{"type":"Zone","name":"east"}"#)
         .await;
     for (name, zone) in [("a", "east"), ("b", "west")] {
-        let proxy = empty::<Dataplane>("default", name);
+        let proxy = empty_resource::<Dataplane>("default", name);
         fixture
             .store(proxy, &[("kuma.io/origin", "zone"), ("kuma.io/zone", zone)])
             .await;

@@ -19,7 +19,7 @@ use torii_store::{Change, KeyPrecondition, Op, Proposal, Store, StoreConfig};
 use tower::ServiceExt as _;
 
 /// Returns a resource with an empty spec.
-pub(crate) fn empty<K: Kind>(mesh: &str, name: &str) -> Resource {
+pub(crate) fn empty_resource<K: Kind>(mesh: &str, name: &str) -> Resource {
     Resource::new::<K>(mesh, name, &K::Spec::default())
 }
 
@@ -92,7 +92,7 @@ impl Fixture {
         if let Some(hooks) = hooks {
             api = api.with_admission_hooks(hooks);
         }
-        let mesh = empty::<Mesh>("", "default");
+        let mesh = empty_resource::<Mesh>("", "default");
         let labels: &[(&str, &str)] = match mode {
             Mode::Global => &[],
             Mode::Zone(_) => &[("kuma.io/origin", "global")],
@@ -211,7 +211,7 @@ pub(crate) fn request(
     body: Option<&str>,
     headers: &[(&str, &str)],
 ) -> Request<Body> {
-    let token = admin();
+    let token = admin_token();
     let mut request = Request::builder()
         .method(Method::from_bytes(method.as_bytes()).unwrap())
         .uri(path)
@@ -264,18 +264,18 @@ pub(crate) fn token<C: Claims>(claims: &C) -> String {
 }
 
 /// Returns a token with these claims that expired an hour ago.
-pub(crate) fn expired<C: Claims>(claims: &C) -> String {
+pub(crate) fn expired_token<C: Claims>(claims: &C) -> String {
     let hour = Duration::from_secs(3600);
     RING.issue(claims, jiff::Timestamp::now() - 2 * hour, hour)
         .unwrap()
 }
 
-pub(crate) fn admin() -> String {
+pub(crate) fn admin_token() -> String {
     token(&UserClaims::admin())
 }
 
 /// Returns the token of a user without groups.
-pub(crate) fn reader() -> String {
+pub(crate) fn reader_token() -> String {
     token(&UserClaims {
         name: "jo".into(),
         groups: Vec::new(),

@@ -4,7 +4,7 @@ use axum::body::Body;
 use http::{Request, header};
 
 use crate::crud::{GATEWAY, PATH};
-use crate::fixture::{Fixture, admin, request};
+use crate::fixture::{Fixture, admin_token, request};
 
 const ROUTE: &str = "/meshes/default/meshgatewayroutes/r";
 const SPACE: &str = " ";
@@ -168,7 +168,7 @@ async fn body_over_10_mib_returns_413() {
     let fixture = Fixture::global().await;
     let body = format!("{}{}", GATEWAY, " ".repeat(10 * 1024 * 1024));
     let sent = Request::put(PATH)
-        .header(header::AUTHORIZATION, format!("Bearer {}", admin()))
+        .header(header::AUTHORIZATION, format!("Bearer {}", admin_token()))
         .header(header::CONTENT_TYPE, "application/json")
         .body(Body::from(body))
         .unwrap();

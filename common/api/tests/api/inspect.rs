@@ -11,7 +11,7 @@ use torii_resource::registry::KINDS;
 use torii_resource::{Resource, Stamp};
 
 use crate::fixture::{Fixture, request};
-use crate::replay::{lines, recordings, seed, without_timestamps};
+use crate::replay::{read_jsonl, recordings, seed, without_timestamps};
 
 /// Policy kinds whose matching is compared.
 const POLICIES: [&str; 7] = [
@@ -85,14 +85,14 @@ fn stable_fields(item: &Value) -> Value {
 #[tokio::test]
 async fn inspect_matches_recorded_kuma_responses() {
     let Some(dir) = recordings() else { return };
-    let mut before = lines(dir.join("rest/rest.jsonl"));
-    for command in lines(dir.join("kumactl/get.jsonl")) {
-        before.extend(command["http"].as_array().unwrap().iter().cloned());
+    let mut seed_exchanges = read_jsonl(dir.join("rest/rest.jsonl"));
+    for command in read_jsonl(dir.join("kumactl/get.jsonl")) {
+        seed_exchanges.extend(command["http"].as_array().unwrap().iter().cloned());
     }
     let extra = routes().with_extension(InsightSource(Arc::new(RecordedZones)));
     let fixture = Fixture::global().await.with_routes(extra);
-    seed(&fixture, &before, "global").await;
-    for command in lines(dir.join("kumactl/apply.jsonl")) {
+    seed(&fixture, &seed_exchanges, "global").await;
+    for command in read_jsonl(dir.join("kumactl/apply.jsonl")) {
         for exchange in command["http"].as_array().unwrap() {
             let path = exchange["path"].as_str().unwrap();
             let policy = POLICIES.iter().any(|kind| path.contains(kind));
@@ -104,7 +104,7 @@ async fn inspect_matches_recorded_kuma_responses() {
         }
     }
     let mut compared = 0;
-    for command in lines(dir.join("kumactl/inspect.jsonl")) {
+    for command in read_jsonl(dir.join("kumactl/inspect.jsonl")) {
         for exchange in command["http"].as_array().unwrap() {
             let path = exchange["path"].as_str().unwrap();
             let is_policy =
@@ -201,10 +201,10 @@ async fn proxy_is_online_only_while_reported_connected() {
         let body = fixture.get(&format!("{path}/_overview")).await.json();
         assert_eq!(is_online(&body["dataplaneInsight"]), online, "{body:#}");
         let mesh = fixture.get("/mesh-insights/default").await.json();
-        let counted = usize::from(online);
+        let expected_online = usize::from(online);
         assert_eq!(
             mesh["dataplanes"]["online"].as_u64().unwrap_or(0),
-            counted as u64
+            expected_online as u64
         );
         let zones = fixture.get("/zones/_overview").await.json();
         let insight = &zones["items"][0]["zoneInsight"];

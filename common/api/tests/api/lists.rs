@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::crud::GATEWAY;
 use crate::fixture::Fixture;
 
-async fn populated() -> Fixture {
+async fn populated_fixture() -> Fixture {
     let fixture = Fixture::global().await;
     fixture
         .put("/meshes/demo", r#"{"type":"Mesh","name":"demo"}"#)
@@ -48,7 +48,7 @@ fn names(list: &Value) -> Vec<String> {
 
 #[tokio::test]
 async fn lists_are_ordered_by_mesh_and_name() {
-    let fixture = populated().await;
+    let fixture = populated_fixture().await;
     let list = fixture.get("/meshgateways").await.json();
     assert_eq!(
         names(&list),
@@ -66,13 +66,13 @@ async fn lists_are_ordered_by_mesh_and_name() {
 
 #[tokio::test]
 async fn next_links_are_absolute_and_cover_all_items() {
-    let fixture = populated().await;
-    let mut seen = Vec::new();
+    let fixture = populated_fixture().await;
+    let mut listed = Vec::new();
     let mut path = "/meshgateways?size=3".to_owned();
     loop {
         let list = fixture.get(&path).await.json();
         assert_eq!(list["total"], 4);
-        seen.extend(names(&list));
+        listed.extend(names(&list));
         let Some(next) = list["next"].as_str() else {
             break;
         };
@@ -82,12 +82,12 @@ async fn next_links_are_absolute_and_cover_all_items() {
             .unwrap()
             .to_owned();
     }
-    assert_eq!(seen, ["default/a", "default/b", "default/c", "demo/a"]);
+    assert_eq!(listed, ["default/a", "default/b", "default/c", "demo/a"]);
 }
 
 #[tokio::test]
 async fn filters_work_on_names_and_labels() {
-    let fixture = populated().await;
+    let fixture = populated_fixture().await;
     let list = fixture.get("/meshgateways?name=b").await.json();
     assert_eq!(names(&list), ["default/b"]);
     let list = fixture

@@ -5,7 +5,7 @@ use torii_api::admin::audit::AuditPage;
 use torii_resource::kinds::GlobalSecret;
 use torii_store::{backup::Backup, state::audit};
 
-use crate::fixture::{Fixture, admin, reader, request};
+use crate::fixture::{Fixture, admin_token, reader_token, request};
 
 const ROUTE: &str = "/meshes/default/timeouts/t";
 
@@ -51,7 +51,7 @@ async fn audit_log_records_actor_and_verifies_across_pages() {
         "{by:?}"
     );
     assert_eq!(records[1].changes[0].key.name, "t");
-    let token = format!("Bearer {}", reader());
+    let token = format!("Bearer {}", reader_token());
     for path in ["/torii/audit", "/torii/snapshot", "/torii/keys"] {
         let rejected = fixture
             .send(request("GET", path, None, &[("authorization", &token)]))
@@ -185,7 +185,7 @@ async fn backup_is_complete_and_unaffected_by_key_rotation() {
 #[tokio::test]
 async fn backup_stream_fails_when_token_is_revoked() {
     let fixture = Fixture::global().await;
-    let token = admin();
+    let token = admin_token();
     let authorization = [("authorization", &*format!("Bearer {token}"))];
     let backup = fixture
         .stream(request("GET", "/torii/snapshot", None, &authorization))

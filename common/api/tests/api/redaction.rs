@@ -2,7 +2,7 @@
 
 use http_body_util::BodyExt as _;
 
-use crate::fixture::{Fixture, TestResponse, reader, request};
+use crate::fixture::{Fixture, TestResponse, reader_token, request};
 
 const PATH: &str = "/meshes/default/meshgateways/edge";
 const KEY: &str = "bm90IGEga2V5";
@@ -20,7 +20,7 @@ fn gateway() -> String {
 }
 
 async fn as_reader(fixture: &Fixture, path: &str) -> TestResponse {
-    let bearer = format!("Bearer {}", reader());
+    let bearer = format!("Bearer {}", reader_token());
     fixture
         .send(request("GET", path, None, &[("authorization", &bearer)]))
         .await
@@ -61,7 +61,7 @@ async fn private_key_is_masked_for_reader_but_not_admin_on_every_path() {
 
     // The admin's event is cached for other watchers and must not be served to the reader.
     let watch_path = format!("/torii/watch?after={before}");
-    let bearer = format!("Bearer {}", reader());
+    let bearer = format!("Bearer {}", reader_token());
     for (headers, unmasked) in [
         (vec![], true),
         (vec![("authorization", bearer.as_str())], false),

@@ -17,7 +17,7 @@ pub(crate) fn recordings() -> Option<PathBuf> {
     Some(torii_testing::shared()?.join("recordings"))
 }
 
-pub(crate) fn lines(file: PathBuf) -> Vec<Value> {
+pub(crate) fn read_jsonl(file: PathBuf) -> Vec<Value> {
     let text = std::fs::read_to_string(&file)
         .unwrap_or_else(|error| panic!("{}: {error}", file.display()));
     text.lines()
@@ -96,9 +96,10 @@ fn is_served(path: &str) -> bool {
 pub(crate) fn without_timestamps(document: &Value) -> Value {
     match document {
         Value::Object(fields) => {
-            let kept = fields.iter().filter(|(key, _)| !key.ends_with("ationTime"));
+            let retained = fields.iter().filter(|(key, _)| !key.ends_with("ationTime"));
             Value::Object(
-                kept.map(|(key, value)| (key.clone(), without_timestamps(value)))
+                retained
+                    .map(|(key, value)| (key.clone(), without_timestamps(value)))
                     .collect(),
             )
         }
@@ -177,18 +178,18 @@ fn is_expected(item: &Value) -> bool {
 #[tokio::test]
 async fn kumactl_requests_match_recorded_kuma_responses() {
     let Some(dir) = recordings() else { return };
-    let mut before = lines(dir.join("rest/rest.jsonl"));
+    let mut seed_exchanges = read_jsonl(dir.join("rest/rest.jsonl"));
     // Also seed what kumactl listed later, except for the resources that it created.
-    for command in lines(dir.join("kumactl/get.jsonl")) {
-        before.extend(command["http"].as_array().unwrap().iter().cloned());
+    for command in read_jsonl(dir.join("kumactl/get.jsonl")) {
+        seed_exchanges.extend(command["http"].as_array().unwrap().iter().cloned());
     }
     let global = Fixture::with_admission_hooks(Arc::new(ConnectedZoneHook)).await;
     let zone = Fixture::zone().await;
-    seed(&global, &before, "global").await;
-    seed(&zone, &before, "zone east").await;
+    seed(&global, &seed_exchanges, "global").await;
+    seed(&zone, &seed_exchanges, "zone east").await;
     let mut replayed = 0;
     for file in ["apply", "get", "delete"] {
-        for (number, command) in lines(dir.join(format!("kumactl/{file}.jsonl")))
+        for (number, command) in read_jsonl(dir.join(format!("kumactl/{file}.jsonl")))
             .iter()
             .enumerate()
         {
@@ -244,7 +245,7 @@ const ANONYMOUS_HEADERS: [&str; 2] = ["X-Forwarded-For", "Host"];
 #[tokio::test]
 async fn raw_requests_match_recorded_kuma_statuses_and_titles() {
     let Some(dir) = recordings() else { return };
-    let recorded = lines(dir.join("rest/rest.jsonl"));
+    let recorded = read_jsonl(dir.join("rest/rest.jsonl"));
     let global = Fixture::with_admission_hooks(Arc::new(ConnectedZoneHook)).await;
     let zone = Fixture::zone().await;
     seed(&global, &recorded, "global").await;
@@ -254,9 +255,10 @@ async fn raw_requests_match_recorded_kuma_statuses_and_titles() {
         let text = |key: &str| exchange[key].as_str().unwrap_or_default();
         let segments = text("path")
             .split(['?', '/'])
-            .filter(|part| !part.is_empty());
-        let views = segments.clone().any(|part| part.starts_with('_')) || segments.count() > 4;
-        let skipped = views
+            .filter(|segment| !segment.is_empty());
+        let is_inspect_path =
+            segments.clone().any(|segment| segment.starts_with('_')) || segments.count() > 4;
+        let skipped = is_inspect_path
             || !is_served(text("path"))
             || KNOWN_DIFFERENCES.contains(&text("note"))
             || ANONYMOUS_HEADERS

@@ -4,13 +4,13 @@ use torii_resource::kinds::MeshGateway;
 use torii_resource::{Resource, Revision};
 
 use crate::crud::{GATEWAY, PATH};
-use crate::fixture::{Fixture, empty, request};
+use crate::fixture::{Fixture, empty_resource, request};
 
 const DATAPLANE: &str = r#"{"type":"Dataplane","mesh":"default","name":"d1","networking":{"address":"127.0.0.1","inbound":[{"port":1,"tags":{"kuma.io/service":"s"}}]}}"#;
 const ROUTE: &str = r#"{"type":"MeshGatewayRoute","mesh":"default","name":"x","selectors":[{"match":{"kuma.io/service":"x"}}],"conf":{"http":{"rules":[{"matches":[{"path":{"match":"PREFIX","value":"/"}}],"backends":[{"destination":{"kuma.io/service":"b"}}]}]}}}"#;
 
 fn synced_gateway() -> Resource {
-    empty::<MeshGateway>("default", "edge")
+    empty_resource::<MeshGateway>("default", "edge")
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::Resource;
 use torii_resource::kinds::{GlobalSecret, Secret};
 
-use crate::fixture::{Fixture, expired, request};
+use crate::fixture::{Fixture, expired_token, request};
 
 #[tokio::test]
 async fn issued_tokens_verify() {
@@ -99,8 +99,11 @@ async fn expired_token_error_names_command_to_reissue_it() {
         ca: String::new(),
     };
     for (token, command) in [
-        (expired(&node), "torii global members add"),
-        (expired(&UserClaims::admin()), "torii generate user-token"),
+        (expired_token(&node), "torii global members add"),
+        (
+            expired_token(&UserClaims::admin()),
+            "torii generate user-token",
+        ),
     ] {
         let bearer = format!("Bearer {token}");
         let call = request("GET", "/meshes", None, &[("authorization", &bearer)]);
@@ -153,8 +156,8 @@ async fn token_is_audited_listed_and_rejected_once_revoked() {
     let newest = audit["records"].as_array().unwrap().last().unwrap();
     assert_eq!(newest["by"], "user mesh-system:admin");
     let record_name = newest["changes"][0]["key"]["name"].as_str().unwrap();
-    for word in [&*id, "user jo", "mesh-system:admin", "until"] {
-        assert!(record_name.contains(word), "{record_name}");
+    for expected in [&*id, "user jo", "mesh-system:admin", "until"] {
+        assert!(record_name.contains(expected), "{record_name}");
     }
     let listed = fixture.get("/torii/tokens").await;
     assert!(!listed.text().contains(&token));

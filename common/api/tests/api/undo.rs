@@ -7,7 +7,7 @@ use torii_resource::Resource;
 use torii_resource::kinds::{Dataplane, Secret};
 
 use crate::crud::{GATEWAY, PATH};
-use crate::fixture::{Fixture, empty, request};
+use crate::fixture::{Fixture, empty_resource, request};
 
 const MESH: &str = r#"{"type":"Mesh","name":"m"}"#;
 
@@ -92,7 +92,7 @@ async fn restored_resource_keeps_creation_stamp() {
     }
 }
 
-const ROUTES: &str = "/meshes/default/meshgatewayroutes/r";
+const ROUTE_PATH: &str = "/meshes/default/meshgatewayroutes/r";
 const ROUTE: &str = r#"{"type":"MeshGatewayRoute","mesh":"default","name":"r","selectors":[{"match":{"kuma.io/service":"edge"}}],"conf":{"http":{"rules":[{"matches":[{"path":{"match":"PREFIX","value":"/"}}],"backends":[{"destination":{"kuma.io/service":"b"}}]}]}}}"#;
 
 /// Stores a Dataplane that self-registered in a zone and was synced to the global control plane.
@@ -103,7 +103,7 @@ async fn register_proxy(fixture: &Fixture, name: &str) {
         ("torii.io/registered", "true"),
     ];
     fixture
-        .store(empty::<Dataplane>("default", name), &labels)
+        .store(empty_resource::<Dataplane>("default", name), &labels)
         .await;
 }
 
@@ -113,7 +113,7 @@ async fn undo_of_range_skips_self_registered_proxies() {
     let before = fixture.revision();
     assert_eq!(fixture.put(PATH, GATEWAY).await.status, 201);
     register_proxy(&fixture, "edge-1").await;
-    assert_eq!(fixture.put(ROUTES, ROUTE).await.status, 201);
+    assert_eq!(fixture.put(ROUTE_PATH, ROUTE).await.status, 201);
     let range = format!("{before}..{}", fixture.revision());
 
     let dry_run = fixture

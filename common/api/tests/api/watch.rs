@@ -8,7 +8,7 @@ use torii_resource::Resource;
 use torii_resource::kinds::GlobalSecret;
 
 use crate::crud::{GATEWAY, PATH};
-use crate::fixture::{Fixture, admin, reader, request};
+use crate::fixture::{Fixture, admin_token, reader_token, request};
 
 async fn next_event(body: &mut Body) -> Value {
     let next = tokio::time::timeout(std::time::Duration::from_secs(20), body.frame());
@@ -62,7 +62,7 @@ async fn reader_does_not_receive_secrets() {
         )
         .await;
     fixture.put(PATH, GATEWAY).await;
-    let bearer = format!("Bearer {}", reader());
+    let bearer = format!("Bearer {}", reader_token());
     let path = format!("/torii/watch?after={start}");
     let sent = request("GET", &path, None, &[("authorization", &bearer)]);
     let mut body = fixture.stream(sent).await;
@@ -152,7 +152,7 @@ async fn stream_ends_on_token_revocation_expiry_or_key_deletion() {
     let fixture = Fixture::global().await;
     let mut unaffected = fixture.open("/torii/watch?kind=MeshGateway").await;
 
-    let revoked = reader();
+    let revoked = reader_token();
     let closed = open_watch(&fixture, &revoked).await;
     let id = torii_auth::token::id(&revoked).unwrap();
     let list = torii_auth::TokenFamily::User.revocations().name;
@@ -193,7 +193,7 @@ async fn stream_ends_on_token_revocation_expiry_or_key_deletion() {
 #[tokio::test]
 async fn request_is_rejected_if_token_is_revoked_while_body_is_read() {
     let fixture = Fixture::global().await;
-    let token = admin();
+    let token = admin_token();
     let (started, has_started) = oneshot::channel();
     let (resume, resumed) = oneshot::channel::<()>();
     let body = futures::stream::once(async move {

@@ -106,9 +106,9 @@ fn missing_mesh_key_error_matches_kuma() {
 #[test]
 fn invalid_secret_is_reported_and_other_keys_work() {
     let key = SigningKey::generate().unwrap();
-    let bad = TokenFamily::User.signing_key(2);
+    let invalid_key = TokenFamily::User.signing_key(2);
     let resources = [
-        resource(&bad, b"hush"),
+        resource(&invalid_key, b"hush"),
         key_secret("user-token-signing-key-1", &key),
     ];
     let ring = KeyRing::from_resources(&resources);

@@ -162,7 +162,7 @@ fn every_chain_certificate_must_be_valid_ca() {
     assert_eq!(problem_kinds(&valid, "nothing"), ["key"]);
 }
 
-/// Returns the DER of `DC=example, DC=com, OU=a, OU=b`, which rcgen cannot encode.
+/// Returns the DER of `DC=com, DC=example, OU=a, OU=b`, which rcgen cannot encode.
 fn name_with_repeated_attributes() -> Vec<u8> {
     let attribute = |oid: &[u8], tag: u8, value: &str| {
         let value = [&[tag, value.len() as u8][..], value.as_bytes()].concat();

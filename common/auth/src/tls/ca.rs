@@ -149,7 +149,7 @@ impl Ca {
     /// Fails if the system random number generator fails or the name cannot be encoded.
     pub fn generate(common_name: &str, now: Timestamp) -> Result<Self, TlsError> {
         let key = KeyPair::generate().map_err(generate_error)?;
-        let mut params = params(common_name, now, CA_VALIDITY)?;
+        let mut params = base_params(common_name, now, CA_VALIDITY)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(generate_error)?;
@@ -239,7 +239,7 @@ impl Ca {
         if common_name == self.common_name {
             return Err(TlsError::SameName(common_name.to_owned()));
         }
-        let mut params = params(common_name, now, validity)?;
+        let mut params = base_params(common_name, now, validity)?;
         // rcgen writes a subject key identifier only if this is explicit.
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
@@ -248,10 +248,7 @@ impl Ca {
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
-        params.subject_alt_names = names
-            .into_iter()
-            .map(alternative_name)
-            .collect::<Result<_, _>>()?;
+        params.subject_alt_names = names.into_iter().map(parse_san).collect::<Result<_, _>>()?;
         Ok(params)
     }
 
@@ -284,7 +281,7 @@ impl fmt::Debug for IssuedCertificate {
     }
 }
 
-fn params(
+fn base_params(
     common_name: &str,
     now: Timestamp,
     validity: Duration,
@@ -313,10 +310,10 @@ fn params(
 /// # Errors
 /// Returns [`TlsError::Name`] otherwise.
 pub fn check_name(name: &str) -> Result<(), TlsError> {
-    alternative_name(name).map(drop)
+    parse_san(name).map(drop)
 }
 
-fn alternative_name(name: &str) -> Result<SanType, TlsError> {
+fn parse_san(name: &str) -> Result<SanType, TlsError> {
     if let Ok(address) = name.parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
     }

@@ -105,7 +105,7 @@ pub fn reloadable_server_config(
     clients: ClientAuth<'_>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(VERSIONS)
+        .with_protocol_versions(TLS_VERSIONS)
         .map_err(config_error)?;
     let builder = match clients {
         ClientAuth::None => builder.with_no_client_auth(),
@@ -113,8 +113,10 @@ pub fn reloadable_server_config(
             builder.with_client_cert_verifier(Arc::new(trust_store.clone()))
         }
         ClientAuth::Optional(cas) | ClientAuth::Required(cas) => {
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(Arc::new(roots(cas)?), provider());
+            let verifier = WebPkiClientVerifier::builder_with_provider(
+                Arc::new(build_root_store(cas)?),
+                provider(),
+            );
             let verifier = if matches!(clients, ClientAuth::Optional(_)) {
                 verifier.allow_unauthenticated()
             } else {
@@ -149,9 +151,9 @@ pub fn client_config(
     alpn: &[&[u8]],
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(VERSIONS)
+        .with_protocol_versions(TLS_VERSIONS)
         .map_err(config_error)?
-        .with_root_certificates(roots(cas)?);
+        .with_root_certificates(build_root_store(cas)?);
     let mut client = match identity {
         Some(identity) => builder
             .with_client_auth_cert(identity.chain, identity.key)
@@ -172,7 +174,7 @@ pub fn reloadable_client_config(
     certificate: ReloadableCert,
 ) -> Result<ClientConfig, TlsError> {
     let mut client = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(VERSIONS)
+        .with_protocol_versions(TLS_VERSIONS)
         .map_err(config_error)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(trust_store))
@@ -205,14 +207,14 @@ pub fn key_from_pem(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::NoPem("private key"))
 }
 
-pub(super) const VERSIONS: &[&rustls::SupportedProtocolVersion] =
+pub(super) const TLS_VERSIONS: &[&rustls::SupportedProtocolVersion] =
     &[&rustls::version::TLS13, &rustls::version::TLS12];
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-pub(super) fn roots(cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
+pub(super) fn build_root_store(cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for ca in cas {
         roots.add(ca.clone()).map_err(config_error)?;

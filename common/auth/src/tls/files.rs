@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// # Errors
 /// Returns the I/O error, with the path added to its message.
 pub fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
-    write(path, content, 0o600)
+    write_atomically(path, content, 0o600)
 }
 
 /// Like [`write_private`], but with mode 0644. Use this for certificates.
@@ -19,10 +19,10 @@ pub fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
 /// # Errors
 /// Returns the I/O error, with the path added to its message.
 pub fn write_public(path: &Path, content: &[u8]) -> io::Result<()> {
-    write(path, content, 0o644)
+    write_atomically(path, content, 0o644)
 }
 
-fn write(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+fn write_atomically(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let temporary = temporary_path(path);
     let result = write_new(&temporary, content, mode).and_then(|()| fs::rename(&temporary, path));
     if result.is_err() {

@@ -12,7 +12,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, Signa
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::ca::TlsError;
-use super::config::{VERSIONS, config_error, provider, roots};
+use super::config::{TLS_VERSIONS, build_root_store, config_error, provider};
 
 /// Builds a client configuration, without a client certificate, that accepts two kinds of server
 /// certificate:
@@ -29,15 +29,18 @@ pub fn pinned_client_config(
     trusted: &[CertificateDer<'static>],
     alpn: &[&[u8]],
 ) -> Result<ClientConfig, TlsError> {
-    let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots(trusted)?), provider())
-        .build()
-        .map_err(|error| TlsError::Config(error.to_string()))?;
+    let webpki = WebPkiServerVerifier::builder_with_provider(
+        Arc::new(build_root_store(trusted)?),
+        provider(),
+    )
+    .build()
+    .map_err(|error| TlsError::Config(error.to_string()))?;
     let verifier = PinnedServerVerifier {
         pinned: trusted.to_vec(),
         webpki,
     };
     let mut client = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(VERSIONS)
+        .with_protocol_versions(TLS_VERSIONS)
         .map_err(config_error)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))

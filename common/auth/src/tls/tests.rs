@@ -19,7 +19,7 @@ fn ca(name: &str) -> Ca {
     Ca::generate(name, Timestamp::now()).unwrap()
 }
 
-fn node(ca: &Ca, name: &str) -> TlsIdentity {
+fn issue_identity(ca: &Ca, name: &str) -> TlsIdentity {
     TlsIdentity::try_from(&ca.issue(name, NAMES, YEAR, Timestamp::now()).unwrap()).unwrap()
 }
 
@@ -64,7 +64,7 @@ async fn client_verifies_server_ca_and_name() {
     install_provider();
     let ca = ca("ca");
     let trusted = [ca.certificate().clone()];
-    let server = server_config(node(&ca, "node"), ClientAuth::None).unwrap();
+    let server = server_config(issue_identity(&ca, "node"), ClientAuth::None).unwrap();
     let client = || client_config(&trusted, None, ALPN_ANY).unwrap();
     for name in NAMES {
         assert_eq!(
@@ -115,7 +115,7 @@ async fn pinned_certificate_is_accepted_for_any_name() {
     );
 
     // Certificates issued by the pinned CA are verified normally, including the name.
-    let issued = server_config(node(&kuma, "node"), ClientAuth::None).unwrap();
+    let issued = server_config(issue_identity(&kuma, "node"), ClientAuth::None).unwrap();
     for (name, accepted) in [("localhost", true), ("127.0.0.99", false)] {
         let result = handshake(Arc::clone(&issued), client(), name).await;
         assert_eq!(result.is_ok(), accepted, "{name}: {result:?}");
@@ -136,9 +136,13 @@ async fn server_accepts_only_client_certificates_from_its_ca() {
     install_provider();
     let ca = ca("ca");
     let trusted = [ca.certificate().clone()];
-    let required = server_config(node(&ca, "node-1"), ClientAuth::Required(&trusted)).unwrap();
+    let required = server_config(
+        issue_identity(&ca, "node-1"),
+        ClientAuth::Required(&trusted),
+    )
+    .unwrap();
     let client_with = |identity| client_config(&trusted, identity, ALPN_H2).unwrap();
-    let trusted_client = client_with(Some(node(&ca, "node-2")));
+    let trusted_client = client_with(Some(issue_identity(&ca, "node-2")));
     assert_eq!(
         handshake(Arc::clone(&required), trusted_client, "localhost").await,
         Ok(1)
@@ -148,9 +152,13 @@ async fn server_accepts_only_client_certificates_from_its_ca() {
             .await
             .is_err()
     );
-    let foreign = client_with(Some(node(&self::ca("ca"), "node-3")));
+    let foreign = client_with(Some(issue_identity(&self::ca("ca"), "node-3")));
     assert!(handshake(required, foreign, "localhost").await.is_err());
-    let optional = server_config(node(&ca, "node-1"), ClientAuth::Optional(&trusted)).unwrap();
+    let optional = server_config(
+        issue_identity(&ca, "node-1"),
+        ClientAuth::Optional(&trusted),
+    )
+    .unwrap();
     assert_eq!(
         handshake(optional, client_with(None), "localhost").await,
         Ok(0)
@@ -179,11 +187,11 @@ fn reloaded_ca_issues_certificates() {
     );
     assert!(CertificateInfo::parse(first.certificate()).unwrap().is_ca);
     assert_eq!(
-        identifiers(&leaf).1,
-        identifiers(first.certificate()).0,
+        key_identifiers(&leaf).1,
+        key_identifiers(first.certificate()).0,
         "the leaf's authority key ID must match the CA's subject key ID"
     );
-    assert!(identifiers(&leaf).0.is_some());
+    assert!(key_identifiers(&leaf).0.is_some());
     assert_eq!(fingerprint(&leaf).len(), 64);
     assert_ne!(fingerprint(&leaf), fingerprint(first.certificate()));
     assert_eq!(
@@ -193,7 +201,7 @@ fn reloaded_ca_issues_certificates() {
 }
 
 /// Returns the subject and authority key identifiers.
-fn identifiers(certificate: &CertificateDer<'_>) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
+fn key_identifiers(certificate: &CertificateDer<'_>) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
     use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
     let (_, parsed) = X509Certificate::from_der(certificate).unwrap();
     let mut found = (None, None);

@@ -12,7 +12,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use super::ca::TlsError;
-use super::config::{provider, roots};
+use super::config::{build_root_store, provider};
 
 /// A replaceable set of trusted CAs. Clones share the same state.
 #[derive(Clone)]
@@ -54,7 +54,7 @@ impl ReloadableTrustStore {
 
 impl Verifiers {
     fn new(cas: &[CertificateDer<'static>]) -> Result<Self, TlsError> {
-        let roots = Arc::new(roots(cas)?);
+        let roots = Arc::new(build_root_store(cas)?);
         let servers =
             WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
         let clients = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();

@@ -234,7 +234,7 @@ impl ZoneClaims {
         let matches_any_zone = self.zone.is_empty() && scope != ZoneScope::ControlPlane;
         if self.zone != zone && !matches_any_zone {
             return Err(TokenError::WrongZone {
-                token: self.zone.clone(),
+                claimed: self.zone.clone(),
                 zone: zone.to_owned(),
                 required: scope.as_str(),
             });
@@ -275,25 +275,25 @@ impl DataplaneClaims {
     ) -> Result<(), TokenError> {
         if !self.mesh.is_empty() && self.mesh != mesh {
             return Err(TokenError::WrongMesh {
-                token: self.mesh.clone(),
+                claimed: self.mesh.clone(),
                 mesh: mesh.to_owned(),
             });
         }
         if !self.name.is_empty() && self.name != name {
             return Err(TokenError::WrongName {
-                token: self.name.clone(),
+                claimed: self.name.clone(),
                 name: name.to_owned(),
             });
         }
         if !matches!(self.proxy_type.as_str(), "" | "dataplane") {
             return Err(TokenError::WrongType {
-                token: self.proxy_type.clone(),
+                claimed: self.proxy_type.clone(),
             });
         }
         let label = labels.get(WORKLOAD_LABEL).unwrap_or_default();
         if !self.workload.is_empty() && self.workload != label {
             return Err(TokenError::WrongWorkload {
-                token: self.workload.clone(),
+                claimed: self.workload.clone(),
                 label: label.to_owned(),
             });
         }

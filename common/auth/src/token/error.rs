@@ -134,11 +134,11 @@ pub enum TokenError {
     },
     /// The zone token was issued for a different zone.
     #[error(
-        "zone token is for zone `{token}`, not `{zone}`: use `torii generate zone-token --zone {zone} --scope {required}`"
+        "zone token is for zone `{claimed}`, not `{zone}`: use `torii generate zone-token --zone {zone} --scope {required}`"
     )]
     WrongZone {
         /// The zone in the token.
-        token: String,
+        claimed: String,
         /// The zone that presented the token.
         zone: String,
         /// The required scope.
@@ -165,29 +165,29 @@ pub enum TokenError {
     },
     /// The dataplane token was issued for a different mesh.
     #[error(
-        "dataplane token is for mesh `{token}`, but the proxy is in mesh `{mesh}`: generate a token for the proxy's mesh"
+        "dataplane token is for mesh `{claimed}`, but the proxy is in mesh `{mesh}`: generate a token for the proxy's mesh"
     )]
     WrongMesh {
         /// The mesh in the token.
-        token: String,
+        claimed: String,
         /// The proxy's mesh.
         mesh: String,
     },
     /// The dataplane token was issued for a different proxy.
     #[error(
-        "dataplane token is for proxy `{token}`, not `{name}`: generate one with `--name {name}`"
+        "dataplane token is for proxy `{claimed}`, not `{name}`: generate one with `--name {name}`"
     )]
     WrongName {
         /// The name in the token.
-        token: String,
+        claimed: String,
         /// The proxy's name.
         name: String,
     },
     /// The dataplane token was issued for a different proxy type.
-    #[error("dataplane token is for proxy type `{token}`, but this proxy has type `dataplane`")]
+    #[error("dataplane token is for proxy type `{claimed}`, but this proxy has type `dataplane`")]
     WrongType {
         /// The proxy type in the token.
-        token: String,
+        claimed: String,
     },
     /// The proxy lacks a tag that the token requires, or has a value that the token does not allow.
     #[error("dataplane token allows {allowed:?} for tag `{tag}`, but the Dataplane has {found:?}")]
@@ -209,11 +209,11 @@ pub enum TokenError {
     },
     /// The dataplane token was issued for a different workload.
     #[error(
-        "dataplane token is for workload `{token}`, but the Dataplane's `kuma.io/workload` label is `{label}`"
+        "dataplane token is for workload `{claimed}`, but the Dataplane's `kuma.io/workload` label is `{label}`"
     )]
     WrongWorkload {
         /// The workload in the token.
-        token: String,
+        claimed: String,
         /// The proxy's workload label, or empty if it has none.
         label: String,
     },

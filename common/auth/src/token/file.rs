@@ -47,12 +47,12 @@ pub fn from_text(text: &str, path: &Path) -> Result<String, TokenFileError> {
         return Err(TokenFileError::Empty(path.to_owned()));
     }
     // A JWT consists of three base64url segments (RFC 7515 §3.1).
-    let part = |part: &str| {
+    let is_valid_segment = |segment: &str| {
         let is_base64url =
             |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'=');
-        !part.is_empty() && part.bytes().all(is_base64url)
+        !segment.is_empty() && segment.bytes().all(is_base64url)
     };
-    if token.split('.').count() == 3 && token.split('.').all(part) {
+    if token.split('.').count() == 3 && token.split('.').all(is_valid_segment) {
         Ok(token.to_owned())
     } else {
         Err(TokenFileError::NoToken(path.to_owned()))

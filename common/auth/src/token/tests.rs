@@ -57,12 +57,12 @@ fn zone_token() -> String {
         .unwrap()
 }
 
-fn part(token: &str, index: usize) -> Value {
+fn decode_segment(token: &str, index: usize) -> Value {
     let text = token.split('.').nth(index).unwrap();
     serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(text).unwrap()).unwrap()
 }
 
-fn signed(header: &Header, claims: &Value, key: &EncodingKey) -> String {
+fn sign_jwt(header: &Header, claims: &Value, key: &EncodingKey) -> String {
     jsonwebtoken::encode(header, claims, key).unwrap()
 }
 
@@ -146,7 +146,7 @@ fn token_signed_with_other_key_is_rejected() {
 fn modified_claims_invalidate_signature() {
     let token = zone_token();
     let mut parts: Vec<_> = token.split('.').map(str::to_owned).collect();
-    let mut claims = part(&token, 1);
+    let mut claims = decode_segment(&token, 1);
     claims["Zone"] = json!("west");
     parts[1] = BASE64_URL_SAFE_NO_PAD.encode(claims.to_string());
     assert!(matches!(
@@ -175,7 +175,7 @@ fn only_rs256_is_accepted() {
     let mut header = Header::new(Algorithm::HS256);
     header.kid = Some("1".to_owned());
     let public = KEY.public_pem().unwrap();
-    let confused = signed(
+    let confused = sign_jwt(
         &header,
         &claims,
         &EncodingKey::from_secret(public.as_bytes()).unwrap(),
@@ -186,7 +186,7 @@ fn only_rs256_is_accepted() {
     ));
     let mut header = Header::new(Algorithm::RS512);
     header.kid = Some("1".to_owned());
-    let other = signed(&header, &claims, KEY.encoding());
+    let other = sign_jwt(&header, &claims, KEY.encoding_key());
     assert!(matches!(
         expect_rejected(&other, &ring, now()),
         TokenError::Malformed { .. }
@@ -198,16 +198,16 @@ fn kid_expiry_and_id_are_required() {
     let ring = ring();
     assert!(
         verify_zone(
-            &signed(&header(), &zone_claims(), KEY.encoding()),
+            &sign_jwt(&header(), &zone_claims(), KEY.encoding_key()),
             &ring,
             now()
         )
         .is_ok()
     );
-    let no_kid = signed(
+    let no_kid = sign_jwt(
         &Header::new(Algorithm::RS256),
         &zone_claims(),
-        KEY.encoding(),
+        KEY.encoding_key(),
     );
     assert!(matches!(
         expect_rejected(&no_kid, &ring, now()),
@@ -216,7 +216,7 @@ fn kid_expiry_and_id_are_required() {
     for claim in ["exp", "jti"] {
         let mut claims = zone_claims();
         claims.as_object_mut().unwrap().remove(claim);
-        let token = signed(&header(), &claims, KEY.encoding());
+        let token = sign_jwt(&header(), &claims, KEY.encoding_key());
         let error = expect_rejected(&token, &ring, now()).to_string();
         assert!(error.contains(claim), "{error}");
     }
@@ -228,7 +228,7 @@ fn kid_expiry_and_id_are_required() {
     ] {
         let mut claims = zone_claims();
         claims[claim] = value;
-        let token = signed(&header(), &claims, KEY.encoding());
+        let token = sign_jwt(&header(), &claims, KEY.encoding_key());
         assert!(
             matches!(
                 expect_rejected(&token, &ring, now()),
@@ -242,7 +242,7 @@ fn kid_expiry_and_id_are_required() {
 #[test]
 fn claim_names_are_case_insensitive_and_null_is_empty() {
     let claims = json!({ "zone": "east", "SCOPE": null, "JTI": "an-id", "Exp": now().as_second() + 60, "nbf": null });
-    let token = signed(&header(), &claims, KEY.encoding());
+    let token = sign_jwt(&header(), &claims, KEY.encoding_key());
     let claims = verify_zone(&token, &ring(), now()).unwrap();
     assert_eq!((claims.zone.as_str(), claims.scope.len()), ("east", 0));
 }
@@ -250,7 +250,10 @@ fn claim_names_are_case_insensitive_and_null_is_empty() {
 #[test]
 fn revoked_token_is_rejected() {
     let token = zone_token();
-    let id = part(&token, 1)["jti"].as_str().unwrap().to_owned();
+    let id = decode_segment(&token, 1)["jti"]
+        .as_str()
+        .unwrap()
+        .to_owned();
     let error =
         verify_zone(&token, &ring_with_revocations(&format!("x,{id}\n")), now()).unwrap_err();
     assert_eq!(
@@ -334,19 +337,20 @@ fn issued_tokens_match_kuma_layout() {
     let mut compared = BTreeSet::new();
     for line in text.lines() {
         let record: Value = serde_json::from_str(line).unwrap();
-        let (Some(token), Some(noun)) = (record["stdout"].as_str(), record["argv"][2].as_str())
+        let (Some(token), Some(subcommand)) =
+            (record["stdout"].as_str(), record["argv"][2].as_str())
         else {
             continue;
         };
         if !token.starts_with("eyJ") {
             continue;
         }
-        let theirs = part(token, 1);
-        let start =
-            Timestamp::from_second(theirs["nbf"].as_i64().unwrap()).unwrap() + CLOCK_SKEW_ALLOWANCE;
-        let valid = theirs["exp"].as_i64().unwrap() - start.as_second();
-        let valid = Duration::from_secs(u64::try_from(valid).unwrap());
-        let lower = |claims: &Value| {
+        let kuma_claims = decode_segment(token, 1);
+        let start = Timestamp::from_second(kuma_claims["nbf"].as_i64().unwrap()).unwrap()
+            + CLOCK_SKEW_ALLOWANCE;
+        let valid_for = kuma_claims["exp"].as_i64().unwrap() - start.as_second();
+        let valid_for = Duration::from_secs(u64::try_from(valid_for).unwrap());
+        let lowercase_claims = |claims: &Value| {
             let claims = claims.as_object().unwrap().iter();
             Value::Object(
                 claims
@@ -354,44 +358,44 @@ fn issued_tokens_match_kuma_layout() {
                     .collect(),
             )
         };
-        let ours = match noun {
+        let issued = match subcommand {
             "user-token" => issue(
-                &UserClaims::from_claims(lower(&theirs)).unwrap(),
+                &UserClaims::from_claims(lowercase_claims(&kuma_claims)).unwrap(),
                 &KEY,
                 1,
                 start,
-                valid,
+                valid_for,
             ),
             "zone-token" => issue(
-                &ZoneClaims::from_claims(lower(&theirs)).unwrap(),
+                &ZoneClaims::from_claims(lowercase_claims(&kuma_claims)).unwrap(),
                 &KEY,
                 1,
                 start,
-                valid,
+                valid_for,
             ),
             _ => issue(
-                &DataplaneClaims::from_claims(lower(&theirs)).unwrap(),
+                &DataplaneClaims::from_claims(lowercase_claims(&kuma_claims)).unwrap(),
                 &KEY,
                 1,
                 start,
-                valid,
+                valid_for,
             ),
         }
         .unwrap();
-        let mut expected = part(token, 0);
+        let mut expected = decode_segment(token, 0);
         if record["note"] == "offline" {
             expected["kid"] = json!("1");
         }
-        assert_eq!(part(&ours, 0), expected);
-        let (mut ours, mut theirs) = (part(&ours, 1), theirs);
+        assert_eq!(decode_segment(&issued, 0), expected);
+        let (mut issued, mut kuma_claims) = (decode_segment(&issued, 1), kuma_claims);
         assert_eq!(
-            ours["jti"].as_str().unwrap().len(),
-            theirs["jti"].as_str().unwrap().len()
+            issued["jti"].as_str().unwrap().len(),
+            kuma_claims["jti"].as_str().unwrap().len()
         );
-        ours["jti"] = Value::Null;
-        theirs["jti"] = Value::Null;
-        assert_eq!(ours, theirs);
-        compared.insert(noun.to_owned());
+        issued["jti"] = Value::Null;
+        kuma_claims["jti"] = Value::Null;
+        assert_eq!(issued, kuma_claims);
+        compared.insert(subcommand.to_owned());
     }
     assert_eq!(compared.len(), 3, "{compared:?}");
 }
@@ -411,7 +415,7 @@ proptest! {
     #[test]
     fn arbitrary_signed_claims_never_panic_verification(exp in any::<f64>(), nbf in any::<f64>(), name in any::<String>()) {
         let claims = json!({ "Name": name, "exp": exp, "nbf": nbf, "jti": name });
-        let token = signed(&header(), &claims, KEY.encoding());
+        let token = sign_jwt(&header(), &claims, KEY.encoding_key());
         let _ = verify_dataplane(&token, "default", &ring(), now());
     }
 }

@@ -94,24 +94,23 @@ impl ControlPlaneTarget {
         dir: &Path,
         warnings: Vec<String>,
     ) -> Result<Self, ContextError> {
-        let addresses = addresses(flags, context)?;
+        let addresses = resolve_addresses(flags, context)?;
         let ca = match (&flags.ca_file, &context.ca, &context.ca_file) {
-            (Some(file), _, _) => read("--ca-file", file)?,
+            (Some(file), _, _) => read_file("--ca-file", file)?,
             (None, Some(pem), _) => pem.clone(),
-            (None, None, Some(file)) => read("caFile", &dir.join(file))?,
+            (None, None, Some(file)) => read_file("caFile", &dir.join(file))?,
             (None, None, None) => String::new(),
         };
-        let ca = match &context.authorities {
-            Some(authorities) if flags.ca_file.is_none() => {
-                authorities
+        let ca =
+            match &context.authorities {
+                Some(trust_bundle) if flags.ca_file.is_none() => trust_bundle
                     .resolve(&ca)
                     .map_err(|error| ContextError::Invalid {
                         field: "ca".to_owned(),
                         reason: error.to_string(),
-                    })?
-            }
-            _ => ca,
-        };
+                    })?,
+                _ => ca,
+            };
         if ca.is_empty()
             && addresses
                 .iter()
@@ -146,7 +145,7 @@ impl ControlPlaneTarget {
     }
 }
 
-fn addresses(flags: &ConnectionFlags, context: &Context) -> Result<Vec<Uri>, ContextError> {
+fn resolve_addresses(flags: &ConnectionFlags, context: &Context) -> Result<Vec<Uri>, ContextError> {
     let (field, mut texts) = if flags.address.is_empty() {
         let all = context.address.iter().chain(&context.addresses);
         ("addresses", all.cloned().collect::<Vec<_>>())
@@ -202,7 +201,7 @@ fn read_token(field: &str, path: &Path) -> Result<RedactedString, ContextError> 
         })
 }
 
-fn read(field: &str, path: &PathBuf) -> Result<String, ContextError> {
+fn read_file(field: &str, path: &PathBuf) -> Result<String, ContextError> {
     fs::read_to_string(path).map_err(|error| ContextError::Invalid {
         field: field.to_owned(),
         reason: format!("failed to read {}: {error}", path.display()),

@@ -98,19 +98,19 @@ impl ContextFile {
     /// # Errors
     /// Fails if the context does not exist, the new name is taken, or the file cannot be read or
     /// written.
-    pub fn rename(path: &Path, name: &str, new: &str) -> Result<(), ContextError> {
+    pub fn rename(path: &Path, name: &str, new_name: &str) -> Result<(), ContextError> {
         Self::update(path, |file| {
             let context = file.select(Some(name), path)?.1.clone();
-            if file.contexts.contains_key(new) {
+            if file.contexts.contains_key(new_name) {
                 return Err(ContextError::Invalid {
                     field: "NEW".to_owned(),
-                    reason: format!("context {new:?} already exists"),
+                    reason: format!("context {new_name:?} already exists"),
                 });
             }
             file.contexts.remove(name);
-            file.contexts.insert(new.to_owned(), context);
+            file.contexts.insert(new_name.to_owned(), context);
             if file.current.as_deref() == Some(name) {
-                file.current = Some(new.to_owned());
+                file.current = Some(new_name.to_owned());
             }
             Ok(())
         })

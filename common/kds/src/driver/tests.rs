@@ -78,19 +78,19 @@ async fn change_is_stored_and_acknowledged() {
     let (checkpoints_tx, mut checkpoints) = mpsc::unbounded_channel();
     let stored = Arc::new(Mutex::new(BTreeSet::new()));
 
-    let requests = requests(requests_rx, node()).map(Ok);
+    let requests = encode_requests(requests_rx, node()).map(Ok);
     let global = tokio::spawn(async move {
         let (peer, requests) = peek_peer(Box::pin(requests)).await?;
         let sender = sender(peer.torii, true);
         let notify = move |action| {
             if let sender::SenderAction::Acknowledged {
                 type_name,
-                checkpoint: mark,
+                checkpoint,
                 ..
             } = action
                 && type_name.as_str() == PROGRESS
             {
-                checkpoints_tx.send(mark.to_string()).unwrap();
+                checkpoints_tx.send(checkpoint.to_string()).unwrap();
             }
         };
         Err::<(), CloseReason>(run_sender(sender, requests, responses_tx, updates_rx, notify).await)
@@ -117,7 +117,7 @@ async fn change_is_stored_and_acknowledged() {
             Ok(())
         }
     };
-    let responses = responses(responses_rx, "global".to_owned()).map(Ok);
+    let responses = encode_responses(responses_rx, "global".to_owned()).map(Ok);
     let zone = tokio::spawn(run_receiver(
         receiver,
         Box::pin(responses),
@@ -160,7 +160,7 @@ async fn unacknowledged_response_times_out() {
     updates.send(loaded(1, &[])).await.unwrap();
     let requests = Box::pin(stream::iter([Ok(subscribe("Secret"))]).chain(stream::pending()));
     let start = Instant::now();
-    let end = run_sender(
+    let reason = run_sender(
         sender(false, false),
         requests,
         responses_tx,
@@ -169,10 +169,10 @@ async fn unacknowledged_response_times_out() {
     )
     .await;
     assert_eq!(
-        end.status().message(),
+        reason.status().message(),
         "timed out after 60s waiting for the peer to acknowledge Secret response 1"
     );
-    assert_eq!(end.status().code(), tonic::Code::Unavailable);
+    assert_eq!(reason.status().code(), tonic::Code::Unavailable);
     assert!(start.elapsed() >= ACK_TIMEOUT);
 }
 
@@ -206,7 +206,7 @@ async fn full_queue_closes_stream() {
             .map(|name| Ok(subscribe(name)))
             .chain(stream::pending()),
     );
-    let end = run_sender(
+    let reason = run_sender(
         sender(false, false),
         flood,
         responses_tx,
@@ -214,7 +214,7 @@ async fn full_queue_closes_stream() {
         |_| {},
     )
     .await;
-    assert!(matches!(end, CloseReason::QueueFull), "{end}");
+    assert!(matches!(reason, CloseReason::QueueFull), "{reason}");
 }
 
 #[tokio::test]
@@ -262,9 +262,9 @@ async fn store_failure_closes_stream() {
     let (_control, control_rx) = mpsc::channel(8);
     let responses = Box::pin(stream::iter([Ok(response)]).chain(stream::pending()));
     let store = |_| async { Err("disk full".to_owned()) };
-    let end = run_receiver(receiver, responses, requests_tx, control_rx, store, |_| {}).await;
+    let reason = run_receiver(receiver, responses, requests_tx, control_rx, store, |_| {}).await;
     assert_eq!(
-        end.to_string(),
+        reason.to_string(),
         "failed to store resources from the peer: disk full"
     );
     requests.close();
@@ -279,8 +279,8 @@ async fn store_failure_closes_stream() {
 #[test]
 fn transport_error_hides_library_details() {
     let source = std::io::Error::other("h2 protocol error");
-    let lost = CloseReason::Failed(Status::from_error(Box::new(source)));
-    assert_eq!(lost.to_string(), "connection lost");
+    let transport_error = CloseReason::Failed(Status::from_error(Box::new(source)));
+    assert_eq!(transport_error.to_string(), "connection lost");
     let rejected = CloseReason::Failed(Status::unauthenticated("token expired"));
     assert_eq!(rejected.to_string(), "stream failed: token expired");
 }

@@ -271,12 +271,12 @@ mod tests {
             ),
         ] {
             let after = mesh(if after == "{}" { "" } else { after });
-            let found = approval_reasons(from_ref(&before), from_ref(&after), true);
+            let reasons = approval_reasons(from_ref(&before), from_ref(&after), true);
             let expected: Vec<_> = reason
                 .iter()
                 .map(|reason| format!("mesh default {reason}"))
                 .collect();
-            assert_eq!(found, expected);
+            assert_eq!(reasons, expected);
             let same_store = approval_reasons(
                 &[before.clone(), cluster_id_config("x")],
                 &[after.clone(), cluster_id_config("x")],
@@ -294,10 +294,10 @@ mod tests {
 
     #[test]
     fn different_store_needs_approval() {
-        let found = approval_reasons(&[cluster_id_config("x")], &[cluster_id_config("y")], true);
+        let reasons = approval_reasons(&[cluster_id_config("x")], &[cluster_id_config("y")], true);
         assert!(
-            found.len() == 1 && found[0].contains("lost its data"),
-            "{found:?}"
+            reasons.len() == 1 && reasons[0].contains("lost its data"),
+            "{reasons:?}"
         );
         assert!(
             approval_reasons(&[cluster_id_config("x")], &[cluster_id_config("y")], false)

@@ -57,24 +57,24 @@ impl fmt::Debug for NodeInfo {
 impl NodeInfo {
     pub(crate) fn to_node(&self) -> Node {
         let build = fields([
-            ("version", string_value(&self.version)),
-            ("gitTag", string_value("")),
-            ("gitCommit", string_value("")),
-            ("buildDate", string_value("")),
+            ("version", text_value(&self.version)),
+            ("gitTag", text_value("")),
+            ("gitCommit", text_value("")),
+            ("buildDate", text_value("")),
         ]);
         let features = ListValue {
             values: NODE_FEATURES
                 .iter()
-                .map(|feature| string_value(feature))
+                .map(|feature| text_value(feature))
                 .collect(),
         };
         let checkpoint = self
             .checkpoint
             .iter()
-            .map(|checkpoint| (CHECKPOINT, string_value(&checkpoint.to_string())));
+            .map(|checkpoint| (CHECKPOINT, text_value(&checkpoint.to_string())));
         let needs_restore = self
             .needs_restore
-            .then(|| (NEEDS_RESTORE, string_value("true")));
+            .then(|| (NEEDS_RESTORE, text_value("true")));
         let metadata = [
             (
                 VERSION,
@@ -84,8 +84,8 @@ impl NodeInfo {
                 )]))),
             ),
             (FEATURES, value(ValueKind::ListValue(features))),
-            (CONFIG, string_value(&self.config)),
-            (INSTANCE, string_value(&self.instance)),
+            (CONFIG, text_value(&self.config)),
+            (INSTANCE, text_value(&self.instance)),
         ];
         Node {
             id: self.id.clone(),
@@ -195,7 +195,7 @@ fn value(kind: ValueKind) -> Value {
     Value { kind: Some(kind) }
 }
 
-fn string_value(text: &str) -> Value {
+fn text_value(text: &str) -> Value {
     value(ValueKind::StringValue(text.to_owned()))
 }
 

@@ -75,17 +75,17 @@ fn only_subscriptions_carry_full_node() {
 fn requests_map_to_sender_events() {
     let name = KindName::new("Mesh");
     assert!(
-        matches!(sender_event(wire_request("", &["*"], &[], None)), sender::SenderEvent::Subscribe { type_name } if type_name == name)
+        matches!(decode_request(wire_request("", &["*"], &[], None)), sender::SenderEvent::Subscribe { type_name } if type_name == name)
     );
     assert!(
-        matches!(sender_event(wire_request("3", &[], &[], None)), sender::SenderEvent::Ack { nonce, .. } if nonce == "3")
+        matches!(decode_request(wire_request("3", &[], &[], None)), sender::SenderEvent::Ack { nonce, .. } if nonce == "3")
     );
     assert!(
-        matches!(sender_event(wire_request("3", &["*"], &[], Some("no"))), sender::SenderEvent::Nack { message, .. } if message == "no")
+        matches!(decode_request(wire_request("3", &["*"], &[], Some("no"))), sender::SenderEvent::Nack { message, .. } if message == "no")
     );
     let keys = ["a.b.default", "*"];
     assert!(matches!(
-        sender_event(wire_request("3", &keys, &keys, None)),
+        decode_request(wire_request("3", &keys, &keys, None)),
         sender::SenderEvent::Resend { keys, .. } if keys == [WireKey::new("default", "a.b")]
     ));
 }
@@ -215,7 +215,7 @@ fn invalid_resource_keeps_key_when_recoverable() {
         (wrap("", WRAPPER_TYPE_URL, b"\xff\xff".to_vec()), Err(None)),
         (WireResource::default(), Err(None)),
     ];
-    for (number, (wire, expected)) in rows.into_iter().enumerate() {
+    for (index, (wire, expected)) in rows.into_iter().enumerate() {
         let actual = match decode_item(&KindName::new("Mesh"), wire) {
             receiver::ReceivedItem::Valid(key, _) => {
                 assert_eq!(key.to_string(), "default.");
@@ -223,7 +223,7 @@ fn invalid_resource_keeps_key_when_recoverable() {
             }
             receiver::ReceivedItem::Invalid { key, .. } => Err(key),
         };
-        assert_eq!(actual, expected, "row {number}");
+        assert_eq!(actual, expected, "row {index}");
     }
 }
 

@@ -38,10 +38,12 @@ pub struct Receiver {
     /// Keys received from this peer by type, including those that are not stored yet.
     known_keys: BTreeMap<KindName, BTreeSet<WireKey>>,
     fence: GlobalFence,
-    peer: Option<PeerType>,
+    peer_type: Option<PeerType>,
     received_types: BTreeSet<KindName>,
-    open: Batch,
-    ready: Batch,
+    /// Responses of the transaction that the peer has not ended yet.
+    open_batch: Batch,
+    /// Ended transactions that are waiting to be committed.
+    ready_batch: Batch,
     committing: Option<(Vec<Ack>, Transaction)>,
     /// Incomplete snapshots, with the number of chunks received so far.
     chunks: BTreeMap<KindName, (usize, ReceivedResponse)>,
@@ -74,10 +76,10 @@ impl Receiver {
             types: config.types,
             known_keys: config.stored_keys,
             fence: config.fence,
-            peer: None,
+            peer_type: None,
             received_types: BTreeSet::new(),
-            open: Batch::default(),
-            ready: Batch::default(),
+            open_batch: Batch::default(),
+            ready_batch: Batch::default(),
             committing: None,
             chunks: BTreeMap::new(),
             initial_sync,
@@ -168,7 +170,7 @@ impl Receiver {
             return Ok(());
         };
         self.add_response(response);
-        if self.peer == Some(PeerType::Foreign) && self.required_types.is_empty() {
+        if self.peer_type == Some(PeerType::Foreign) && self.required_types.is_empty() {
             self.check_initial_sync(actions);
         }
         Ok(())
@@ -204,9 +206,9 @@ impl Receiver {
         let Some(initial_sync) = self.initial_sync.take() else {
             return;
         };
-        let foreign = self.peer == Some(PeerType::Foreign);
+        let foreign = self.peer_type == Some(PeerType::Foreign);
         if let Err(approval) = self.fence.check_initial_sync(initial_sync, foreign) {
-            self.deferred = Some(std::mem::take(&mut self.open));
+            self.deferred = Some(std::mem::take(&mut self.open_batch));
             actions.push(ReceiverAction::NeedsApproval(approval));
         }
     }
@@ -214,12 +216,12 @@ impl Receiver {
     /// Detects the peer type. A peer must send checkpoints either always or never.
     fn detect_peer_type(&mut self, checkpoint: Option<&Checkpoint>) -> Result<(), ReceiverError> {
         let uses_checkpoints = self.types.iter().any(|name| name.as_str() == PROGRESS);
-        let peer = match checkpoint {
+        let peer_type = match checkpoint {
             Some(_) if uses_checkpoints => PeerType::Torii,
             _ => PeerType::Foreign,
         };
-        match *self.peer.get_or_insert(peer) {
-            detected if detected == peer => Ok(()),
+        match *self.peer_type.get_or_insert(peer_type) {
+            detected if detected == peer_type => Ok(()),
             PeerType::Torii => Err(ReceiverError::Protocol(
                 "a response without a checkpoint after responses with one",
             )),
@@ -231,7 +233,7 @@ impl Receiver {
 
     /// Ends the open transaction. The peer has already sent every change up to this checkpoint.
     fn on_progress(&mut self, response: ReceivedResponse, actions: &mut Vec<ReceiverAction>) {
-        self.open.acks.push(Ack {
+        self.open_batch.acks.push(Ack {
             type_name: response.type_name,
             nonce: response.nonce,
             error: None,
@@ -240,16 +242,16 @@ impl Receiver {
         // meaning.
         let Some(checkpoint) = response
             .checkpoint
-            .filter(|_| self.peer == Some(PeerType::Torii))
+            .filter(|_| self.peer_type == Some(PeerType::Torii))
         else {
             return;
         };
-        self.open.checkpoint = Some(checkpoint);
+        self.open_batch.checkpoint = Some(checkpoint);
         self.check_initial_sync(actions);
-        let batch = std::mem::take(&mut self.open);
+        let batch = std::mem::take(&mut self.open_batch);
         self.deferred
             .as_mut()
-            .unwrap_or(&mut self.ready)
+            .unwrap_or(&mut self.ready_batch)
             .append(batch);
     }
 
@@ -314,13 +316,13 @@ impl Receiver {
         known_keys.extend(change.upserts.keys().cloned());
         self.track_rejected(&type_name, &change, &rejected);
 
-        self.open.acks.push(Ack {
+        self.open_batch.acks.push(Ack {
             error: nack_message(&rejected),
             type_name: type_name.clone(),
             nonce: response.nonce,
         });
-        self.open.rejected.extend(rejected);
-        self.open.add(&type_name, change);
+        self.open_batch.rejected.extend(rejected);
+        self.open_batch.add(&type_name, change);
     }
 
     fn track_rejected(
@@ -336,15 +338,15 @@ impl Receiver {
 
     /// Ends the open transaction of a foreign peer.
     fn on_idle(&mut self) {
-        if self.peer != Some(PeerType::Foreign) || self.committing.is_some() {
+        if self.peer_type != Some(PeerType::Foreign) || self.committing.is_some() {
             return;
         }
         // Store nothing until the initial sync has been checked.
         if self.required_types.is_empty() {
-            let batch = std::mem::take(&mut self.open);
+            let batch = std::mem::take(&mut self.open_batch);
             self.deferred
                 .as_mut()
-                .unwrap_or(&mut self.ready)
+                .unwrap_or(&mut self.ready_batch)
                 .append(batch);
         }
     }
@@ -354,16 +356,16 @@ impl Receiver {
         self.initial_sync = None;
         self.required_types.clear();
         if let Some(deferred) = self.deferred.take() {
-            self.ready.append(deferred);
+            self.ready_batch.append(deferred);
         }
     }
 
     /// Starts a commit, or acknowledges immediately if there is nothing to store.
     fn commit(&mut self, actions: &mut Vec<ReceiverAction>) {
-        if self.committing.is_some() || self.ready.is_empty() {
+        if self.committing.is_some() || self.ready_batch.is_empty() {
             return;
         }
-        let batch = std::mem::take(&mut self.ready);
+        let batch = std::mem::take(&mut self.ready_batch);
         let checkpoint_unchanged =
             batch.checkpoint.is_none() || batch.checkpoint == self.fence.state().checkpoint;
         if batch.has_no_changes() && batch.rejected.is_empty() && checkpoint_unchanged {
@@ -407,8 +409,8 @@ impl Receiver {
     fn retry(&mut self, actions: &mut Vec<ReceiverAction>) {
         let committing = self.committing.iter().flat_map(|(acks, _)| acks);
         let unacknowledged: BTreeSet<&KindName> = committing
-            .chain(&self.open.acks)
-            .chain(&self.ready.acks)
+            .chain(&self.open_batch.acks)
+            .chain(&self.ready_batch.acks)
             .chain(self.deferred.iter().flat_map(|deferred| &deferred.acks))
             .map(|ack| &ack.type_name)
             .collect();

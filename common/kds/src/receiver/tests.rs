@@ -331,9 +331,9 @@ fn store_failure_closes_stream_without_acks() {
     let mut zone = zone(&[]);
     handle(&mut zone, response("A", "1", "", vec![valid("a")], &[]));
     handle(&mut zone, ReceiverEvent::Idle);
-    let end = handle(&mut zone, ReceiverEvent::Failed("disk full".to_owned()));
+    let actions = handle(&mut zone, ReceiverEvent::Failed("disk full".to_owned()));
     assert_eq!(
-        end,
+        actions,
         ["end: failed to store resources from the peer: disk full"]
     );
     assert!(handle(&mut zone, ReceiverEvent::Committed).is_empty());
@@ -494,9 +494,9 @@ fn unchanged_checkpoint_is_not_stored_again() {
 fn peer_that_stops_sending_checkpoints_is_protocol_error() {
     let mut zone = zone(&[]);
     handle(&mut zone, response("A", "1", "c/1/4", vec![], &[]));
-    let end = handle(&mut zone, response("B", "2", "", vec![], &[]));
+    let actions = handle(&mut zone, response("B", "2", "", vec![], &[]));
     assert_eq!(
-        end,
+        actions,
         [
             "end: protocol error: the peer sent a response without a checkpoint after responses with one"
         ]

@@ -60,7 +60,7 @@ impl SyncEntry {
             Body::Encoded(body) => body.clone(),
             // Encoding succeeded before, so it cannot fail now.
             Body::Stored(resource, scope) => {
-                let body = scope.body(resource, &self.key.name);
+                let body = scope.encode_body(resource, &self.key.name);
                 body.unwrap_or_default().into()
             }
         }

@@ -20,7 +20,7 @@ pub enum SyncOrigin {
         zone: Arc<str>,
         /// Whether to store resources as `<zone>.<name>`. Needed for Kuma 2.5 and earlier, which
         /// send no `hash-suffix` header and whose names are not unique across zones.
-        prefix: bool,
+        prefix_names: bool,
     },
 }
 
@@ -83,7 +83,10 @@ impl SyncOrigin {
     /// Converts a wire key, such as that of a removed resource, to its stored key.
     pub fn stored_key(&self, kind: &KindName, key: &WireKey) -> ResourceKey {
         let name = match self {
-            Self::Zone { zone, prefix: true } => format!("{zone}.{}", key.name),
+            Self::Zone {
+                zone,
+                prefix_names: true,
+            } => format!("{zone}.{}", key.name),
             _ => key.name.to_string(),
         };
         ResourceKey {
@@ -96,7 +99,10 @@ impl SyncOrigin {
     /// Converts a stored key to its wire key. The inverse of [`SyncOrigin::stored_key`].
     pub fn wire_key(&self, key: &ResourceKey) -> WireKey {
         let name = match self {
-            Self::Zone { zone, prefix: true } => key
+            Self::Zone {
+                zone,
+                prefix_names: true,
+            } => key
                 .name
                 .strip_prefix(&**zone)
                 .and_then(|rest| rest.strip_prefix('.'))

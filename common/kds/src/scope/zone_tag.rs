@@ -40,7 +40,7 @@ fn rewrite<M: Message + Default>(resource: &mut Resource, update: impl FnOnce(&m
 fn set_dataplane_zone(spec: &mut kuma::Dataplane, zone: &str) -> bool {
     let mut rewritten = false;
     if let Some(networking) = &mut spec.networking {
-        for tags in Dataplane::all_tags(networking) {
+        for tags in Dataplane::tag_sets_mut(networking) {
             rewritten |= set_tag(tags, zone);
         }
     }

@@ -38,8 +38,9 @@ fn sort_key(type_name: &KindName) -> SortKey {
 #[derive(Debug, Default)]
 struct Progress {
     subscribed: bool,
+    /// Nonce and checkpoint of the unacknowledged `torii.Progress` response.
     pending: Option<(String, Checkpoint)>,
-    last: Option<Checkpoint>,
+    last_sent: Option<Checkpoint>,
     /// Whether responses were sent since the last checkpoint.
     has_new_responses: bool,
 }
@@ -50,10 +51,11 @@ pub struct Sender {
     config: SenderConfig,
     type_states: BTreeMap<SortKey, TypeState>,
     nonces: Nonces,
-    newest: Option<Checkpoint>,
+    newest_checkpoint: Option<Checkpoint>,
     /// See [`FullSnapshot::complete`].
-    complete: Option<Arc<BTreeSet<KindName>>>,
-    covered: Option<Checkpoint>,
+    complete_types: Option<Arc<BTreeSet<KindName>>>,
+    /// The checkpoint up to which all changes have been sent.
+    covered_checkpoint: Option<Checkpoint>,
     progress: Progress,
     mesh_wait_expired: bool,
 }
@@ -65,9 +67,9 @@ impl Sender {
             config,
             type_states: BTreeMap::new(),
             nonces: Nonces::default(),
-            newest: None,
-            complete: None,
-            covered: None,
+            newest_checkpoint: None,
+            complete_types: None,
+            covered_checkpoint: None,
             progress: Progress::default(),
             mesh_wait_expired: false,
         }
@@ -116,7 +118,7 @@ impl Sender {
     /// Returns whether other types are waiting for Mesh. The caller must bound the wait and then
     /// send [`SenderEvent::MeshWaitTimeout`].
     pub fn is_waiting_for_mesh(&self) -> bool {
-        self.newest.is_some()
+        self.newest_checkpoint.is_some()
             && self.must_wait_for_mesh()
             && self
                 .type_states
@@ -141,7 +143,7 @@ impl Sender {
 
     fn load(&mut self, snapshot: FullSnapshot) -> Result<(), SenderError> {
         let since = self.advance(&snapshot.checkpoint)?;
-        self.complete = snapshot.complete;
+        self.complete_types = snapshot.complete;
         let mut types = snapshot.types;
         for ((_, name), state) in &mut self.type_states {
             state.load(types.remove(name).unwrap_or_default(), &since);
@@ -156,7 +158,7 @@ impl Sender {
     }
 
     fn apply_changes(&mut self, changed: PeerChanges) -> Result<(), SenderError> {
-        if self.newest.is_none() {
+        if self.newest_checkpoint.is_none() {
             return Err(SenderError::NotLoaded(changed.checkpoint));
         }
         let since = self.advance(&changed.checkpoint)?;
@@ -173,7 +175,7 @@ impl Sender {
     /// Returns the first checkpoint after the previous state, which is the earliest at which the
     /// new changes could have happened.
     fn advance(&mut self, checkpoint: &Checkpoint) -> Result<Checkpoint, SenderError> {
-        if let Some(newest) = &self.newest
+        if let Some(newest) = &self.newest_checkpoint
             && newest.cluster_id != checkpoint.cluster_id
         {
             return Err(SenderError::OtherCluster {
@@ -183,7 +185,11 @@ impl Sender {
         }
         // Checkpoints are only ordered within a cluster. A peer that knows a different cluster
         // applies its own fence.
-        for required in self.newest.iter().chain(&self.config.min_checkpoint) {
+        for required in self
+            .newest_checkpoint
+            .iter()
+            .chain(&self.config.min_checkpoint)
+        {
             if checkpoint < required {
                 return Err(SenderError::Stale {
                     current: checkpoint.clone(),
@@ -191,7 +197,7 @@ impl Sender {
                 });
             }
         }
-        let since = match self.newest.replace(checkpoint.clone()) {
+        let since = match self.newest_checkpoint.replace(checkpoint.clone()) {
             Some(mut before) => {
                 before.revision = before.revision.next();
                 before
@@ -275,7 +281,7 @@ impl Sender {
     }
 
     fn flush(&mut self, actions: &mut Vec<SenderAction>) {
-        let Some(newest) = self.newest.clone() else {
+        let Some(newest) = self.newest_checkpoint.clone() else {
             return;
         };
         let sort_keys: Vec<SortKey> = self.type_states.keys().cloned().collect();
@@ -310,7 +316,7 @@ impl Sender {
             initial_sync: mode,
             ..
         } = self.config;
-        let complete = self.complete.as_ref();
+        let complete = self.complete_types.as_ref();
         let Some(state) = self.type_states.get_mut(key) else {
             return;
         };
@@ -367,7 +373,7 @@ impl Sender {
                         type_name: key.1.clone(),
                         resources: oversize.resources,
                         bytes: oversize.bytes,
-                        limit: limits.message,
+                        limit: limits.max_message_bytes,
                     }));
                 }
             }
@@ -385,15 +391,16 @@ impl Sender {
             return;
         }
         self.advance_covered(newest);
-        let Some(checkpoint) = self.covered.clone() else {
+        let Some(checkpoint) = self.covered_checkpoint.clone() else {
             return;
         };
-        if !self.progress.has_new_responses && self.progress.last.as_ref() == Some(&checkpoint) {
+        if !self.progress.has_new_responses && self.progress.last_sent.as_ref() == Some(&checkpoint)
+        {
             return;
         }
         let nonce = self.nonces.next_nonce();
         self.progress.pending = Some((nonce.clone(), checkpoint.clone()));
-        self.progress.last = Some(checkpoint.clone());
+        self.progress.last_sent = Some(checkpoint.clone());
         self.progress.has_new_responses = false;
         actions.push(SenderAction::Send(SenderResponse {
             type_name: KindName::new(PROGRESS),
@@ -419,7 +426,7 @@ impl Sender {
                 before.revision.0 = before.revision.0.saturating_sub(1);
                 // The revision before the first one of a new epoch does not exist in that epoch.
                 let epoch = self
-                    .covered
+                    .covered_checkpoint
                     .as_ref()
                     .map_or(newest.epoch, |covered| covered.epoch);
                 if before.epoch != epoch {
@@ -429,11 +436,11 @@ impl Sender {
             }
         };
         if self
-            .covered
+            .covered_checkpoint
             .as_ref()
             .is_none_or(|covered| candidate > *covered)
         {
-            self.covered = Some(candidate);
+            self.covered_checkpoint = Some(candidate);
         }
     }
 }

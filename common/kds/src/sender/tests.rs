@@ -458,8 +458,8 @@ fn rejected_resources_are_resent_on_retry() {
     stream.handle(changed(2, "A", &[entry("a", "2")], &[]));
     stream.handle(nack("A", "3"));
     stream.handle(changed(3, "A", &[entry("b", "2")], &[]));
-    let others = stream.handle(ack("A", "4"));
-    assert_eq!(others, ["A has 3 except rejected keys"]);
+    let actions = stream.handle(ack("A", "4"));
+    assert_eq!(actions, ["A has 3 except rejected keys"]);
     assert_eq!(stream.handle(retry()), ["A#5 delta +a"]);
     assert_eq!(stream.handle(ack("A", "5")), ["A has 3"]);
     assert!(stream.handle(retry()).is_empty());

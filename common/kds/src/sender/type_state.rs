@@ -334,7 +334,7 @@ impl TypeState {
                         });
                         continue;
                     }
-                    if bytes > 0 && bytes + size > limits.chunk {
+                    if bytes > 0 && bytes + size > limits.max_delta_bytes {
                         break;
                     }
                     bytes += size;
@@ -345,7 +345,7 @@ impl TypeState {
                         continue;
                     }
                     let size = key.mesh.len() + key.name.len() + 4;
-                    if bytes > 0 && bytes + size > limits.chunk {
+                    if bytes > 0 && bytes + size > limits.max_delta_bytes {
                         break;
                     }
                     bytes += size;
@@ -400,13 +400,13 @@ impl TypeState {
     }
 }
 
-/// Returns how many leading entries fit in `size` bytes. Returns at least 1 unless `entries` is
+/// Returns how many leading entries fit in `max_bytes`. Returns at least 1 unless `entries` is
 /// empty.
-pub(super) fn count_fitting(entries: &[Arc<SyncEntry>], size: usize) -> usize {
+pub(super) fn count_fitting(entries: &[Arc<SyncEntry>], max_bytes: usize) -> usize {
     let mut bytes = 0;
     let fitting = entries.iter().take_while(|entry| {
         bytes += entry.wire_size();
-        bytes <= size
+        bytes <= max_bytes
     });
     fitting.count().max(1).min(entries.len())
 }

@@ -33,7 +33,7 @@ const GLOBAL_TO_ZONE: &str = "/kuma.mesh.v1alpha1.KDSSyncService/GlobalToZoneSyn
 const ZONE_TO_GLOBAL: &str = "/kuma.mesh.v1alpha1.KDSSyncService/ZoneToGlobalSync";
 
 /// Returns the directory with the recordings, if it exists on this host.
-fn recordings() -> Option<PathBuf> {
+fn recordings_dir() -> Option<PathBuf> {
     Some(torii_testing::shared()?.join("recordings/kds"))
 }
 
@@ -92,7 +92,7 @@ fn reencoded_len<M: Message + Default>(raw: &[u8]) -> usize {
 
 #[test]
 fn recorded_messages_decode_without_loss() {
-    let Some(dir) = recordings() else { return };
+    let Some(dir) = recordings_dir() else { return };
     let mut count = 0;
     for file in FILES {
         for message in read_recording(&dir, file) {
@@ -151,12 +151,12 @@ fn source(sent: &Resource, keep: &[&str]) -> Resource {
 /// For every supported kind, Torii's encoder must produce the recorded bytes and version.
 #[test]
 fn encoded_resources_match_kuma() {
-    let Some(dir) = recordings() else { return };
+    let Some(dir) = recordings_dir() else { return };
     let to_zone = SyncScope::ToZone {
         variant: Variant::Hashed,
         public_key: |key| Some(key.to_vec()),
     };
-    let mut seen: BTreeMap<(String, &str), usize> = BTreeMap::new();
+    let mut counts: BTreeMap<(String, &str), usize> = BTreeMap::new();
     for file in FILES {
         let recorded = read_recording(&dir, file);
         for (method, keep) in [
@@ -224,14 +224,14 @@ fn encoded_resources_match_kuma() {
                         .entry(&source)
                         .unwrap_or_else(|| panic!("{file}: {source:?} is not synced"));
                     assert_eq!(entry, SyncEntry::new(key, sent), "{file}: {source:?}");
-                    *seen
+                    *counts
                         .entry((resource.key.kind.to_string(), method))
                         .or_default() += 1;
                 }
             }
         }
     }
-    let kinds: BTreeSet<&str> = seen.keys().map(|(kind, _)| kind.as_str()).collect();
+    let kinds: BTreeSet<&str> = counts.keys().map(|(kind, _)| kind.as_str()).collect();
     assert_eq!(
         kinds.into_iter().collect::<Vec<_>>(),
         [
@@ -291,7 +291,7 @@ fn recorded_snapshot(recorded: &[RecordedMessage]) -> FullSnapshot {
 /// Replays a zone's subscriptions against the sender. Each type must get exactly one full response.
 #[test]
 fn sender_responses_are_valid_for_recorded_kuma_zone() {
-    let Some(dir) = recordings() else { return };
+    let Some(dir) = recordings_dir() else { return };
     for file in ["first-join", "reconnect-and-changes"] {
         let recorded = read_recording(&dir, file);
         let requests = requests(&recorded, GLOBAL_TO_ZONE);
@@ -339,7 +339,7 @@ fn sender_responses_are_valid_for_recorded_kuma_zone() {
             if request.response_nonce.is_empty() {
                 subscribed.insert(request.type_url.clone());
                 collect_responses(
-                    sender.handle(kuma::sender_event(request)).unwrap(),
+                    sender.handle(kuma::decode_request(request)).unwrap(),
                     &mut responses_by_type,
                     &mut unacked,
                 );
@@ -357,7 +357,7 @@ fn sender_responses_are_valid_for_recorded_kuma_zone() {
                     ..DeltaDiscoveryRequest::default()
                 };
                 collect_responses(
-                    sender.handle(kuma::sender_event(ack)).unwrap(),
+                    sender.handle(kuma::decode_request(ack)).unwrap(),
                     &mut responses_by_type,
                     &mut unacked,
                 );
@@ -415,7 +415,7 @@ fn assert_valid_for_kuma_zone(responses_by_type: &BTreeMap<String, DeltaDiscover
 /// the recorded nonces.
 #[test]
 fn receiver_stores_and_acks_recorded_kuma_global() {
-    let Some(dir) = recordings() else { return };
+    let Some(dir) = recordings_dir() else { return };
     for file in ["first-join", "reconnect-and-changes", "zone-restart"] {
         let recorded = read_recording(&dir, file);
         let stream = recorded

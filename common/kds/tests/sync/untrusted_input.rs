@@ -7,7 +7,7 @@ use prost::Message as _;
 
 use torii_kds::Checkpoint;
 use torii_kds::fencing::FenceState;
-use torii_kds::kuma::{KdsPeer, decode_response, sender_event};
+use torii_kds::kuma::{KdsPeer, decode_request, decode_response};
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
@@ -53,7 +53,7 @@ proptest! {
     fn arbitrary_request_bytes_never_panic(bytes in vec(any::<u8>(), 0..300)) {
         if let Ok(request) = DeltaDiscoveryRequest::decode(bytes.as_slice()) {
             let _ = request.node.as_ref().map(KdsPeer::from_node);
-            let _ = sender_event(request);
+            let _ = decode_request(request);
         }
     }
 

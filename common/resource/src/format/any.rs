@@ -20,11 +20,11 @@ use crate::registry;
 /// Type URL of the `Any` that wraps a [`KumaResource`] in a response.
 pub const WRAPPER_TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
-const PREFIX: &str = "type.googleapis.com/";
+const TYPE_URL_PREFIX: &str = "type.googleapis.com/";
 
 /// A resource received over KDS.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Received {
+pub struct ReceivedResource {
     /// Kind, mesh and wire name.
     pub key: ResourceKey,
     /// Labels as sent.
@@ -35,7 +35,7 @@ pub struct Received {
     pub created: Option<Stamp>,
 }
 
-impl fmt::Debug for Received {
+impl fmt::Debug for ReceivedResource {
     /// Omits the spec, which may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Received")
@@ -85,7 +85,7 @@ pub fn to_kuma_resource(
     wire_name: &str,
     labels: BTreeMap<String, String>,
 ) -> Result<KumaResource, AnyError> {
-    let kind = lookup(resource.key.kind.as_str())?;
+    let kind = lookup_kind(resource.key.kind.as_str())?;
     Ok(KumaResource {
         meta: Some(kuma_resource::Meta {
             name: wire_name.to_owned(),
@@ -113,8 +113,8 @@ pub fn set_created(body: &mut KumaResource, created: &Stamp) {
 ///
 /// # Errors
 /// Fails if the kind is unknown or the spec does not match it.
-pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<Received, AnyError> {
-    let kind = lookup(kind)?;
+pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<ReceivedResource, AnyError> {
+    let kind = lookup_kind(kind)?;
     let meta = body.meta.unwrap_or_default();
     let key = ResourceKey::new(kind.descriptor.name, &meta.mesh, &meta.name);
     let expected = type_url(kind);
@@ -125,7 +125,7 @@ pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<Received, An
     let any = body.spec.unwrap_or_default();
     if kind.descriptor.is_opaque() && any.type_url.is_empty() {
         spec::check_opaque(&any.value).map_err(|error| malformed(error.to_string()))?;
-        return Ok(Received {
+        return Ok(ReceivedResource {
             labels: (&meta.labels).into(),
             spec: any.value.into(),
             created: parse_created(&meta.version),
@@ -149,7 +149,7 @@ pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<Received, An
     let spec = kind
         .normalize(&bytes)
         .map_err(|error| malformed(error.to_string()))?;
-    Ok(Received {
+    Ok(ReceivedResource {
         key,
         labels: (&meta.labels).into(),
         spec: spec.into(),
@@ -167,7 +167,7 @@ fn parse_created(version: &str) -> Option<Stamp> {
     })
 }
 
-fn lookup(kind: &str) -> Result<&'static KindEntry, AnyError> {
+fn lookup_kind(kind: &str) -> Result<&'static KindEntry, AnyError> {
     registry::by_name(kind).ok_or_else(|| AnyError::UnknownKind(kind.to_owned()))
 }
 
@@ -176,5 +176,5 @@ fn type_url(kind: &KindEntry) -> String {
     if kind.descriptor.is_opaque() {
         return String::new();
     }
-    format!("{PREFIX}{}", kind.descriptor.message)
+    format!("{TYPE_URL_PREFIX}{}", kind.descriptor.message)
 }

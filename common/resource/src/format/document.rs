@@ -16,7 +16,7 @@ use crate::compact_map::CompactMap;
 use crate::kind::KindEntry;
 use crate::labels;
 use crate::meta::ResourceKey;
-use crate::name::MAX_NAME;
+use crate::name::MAX_NAME_BYTES;
 use crate::violation::{Violations, truncate};
 
 /// The format of a document.
@@ -71,7 +71,10 @@ impl Document {
     /// Returns the location of a field, or of its closest existing ancestor. Requires
     /// [`ReadOptions::lines`].
     pub fn location_of(&self, field: &str) -> DocumentLocation {
-        let line = self.lines.as_ref().map_or(0, |lines| lines.0.line(field));
+        let line = self
+            .lines
+            .as_ref()
+            .map_or(0, |lines| lines.0.line_for_field(field));
         self.location.at_line(line)
     }
 }
@@ -132,7 +135,7 @@ impl Default for ReadOptions<'_> {
 ///
 /// # Errors
 /// Fails if the text is neither YAML nor JSON.
-pub fn entries(
+pub fn parse_documents(
     text: &str,
     file: &str,
     options: &ReadOptions<'_>,
@@ -144,7 +147,7 @@ pub fn entries(
             line: parsed.line,
             resource: String::new(),
         };
-        entry(parsed, location, options)
+        classify_document(parsed, location, options)
     });
     Ok(entries.collect())
 }
@@ -152,7 +155,11 @@ pub fn entries(
 /// Pairs each document with its index, expanding lists into their items.
 fn flatten_lists(documents: Vec<Parsed>) -> impl Iterator<Item = (usize, Parsed)> {
     let documents = documents.into_iter().enumerate();
-    documents.flat_map(|(index, parsed)| items(parsed).into_iter().map(move |item| (index, item)))
+    documents.flat_map(|(index, parsed)| {
+        list_items(parsed)
+            .into_iter()
+            .map(move |item| (index, item))
+    })
 }
 
 /// Parses a text into resources.
@@ -166,7 +173,7 @@ pub fn from_text(
     options: &ReadOptions<'_>,
 ) -> Result<Vec<Document>, FormatError> {
     let (mut documents, mut invalid) = (Vec::new(), Vec::new());
-    for entry in entries(text, file, options)? {
+    for entry in parse_documents(text, file, options)? {
         match entry {
             ParsedDocument::Resource(document) => documents.push(document),
             ParsedDocument::Invalid(document) => invalid.push(document),
@@ -182,7 +189,7 @@ pub fn from_text(
 
 /// Returns the items of a list as printed by `kubectl get -o yaml` or `kumactl get -o yaml`, or the
 /// document itself if it is not a list.
-fn items(mut parsed: Parsed) -> Vec<Parsed> {
+fn list_items(mut parsed: Parsed) -> Vec<Parsed> {
     let is_list = match parsed.node.get("kind").and_then(DocumentNode::as_text) {
         Some(kind) => kind.ends_with("List"),
         None => parsed.node.get("type").is_none(),
@@ -192,30 +199,30 @@ fn items(mut parsed: Parsed) -> Vec<Parsed> {
         && let Some((_, DocumentNode::List(items))) =
             entries.iter_mut().find(|(key, _)| **key == *"items")
     {
-        let mut repeated = Some(parsed.duplicates);
+        let mut duplicates = Some(parsed.duplicates);
         let items = mem::take(items).into_iter();
         return items
             .map(|node| Parsed {
                 line: node.first_line().into(),
                 node,
-                duplicates: repeated.take().unwrap_or_default(),
+                duplicates: duplicates.take().unwrap_or_default(),
             })
             .collect();
     }
     vec![parsed]
 }
 
-fn entry(
+fn classify_document(
     parsed: Parsed,
     mut location: DocumentLocation,
     options: &ReadOptions<'_>,
 ) -> ParsedDocument {
     let format = detect_format(&parsed.node);
     if let Some(reason) = non_resource::skip_reason(&parsed.node, format, options.mode) {
-        location.resource = title(&parsed.node, format);
+        location.resource = describe_resource(&parsed.node, format);
         return ParsedDocument::Skipped(location, reason);
     }
-    match document(parsed, location, options) {
+    match parse_document(parsed, location, options) {
         Ok(document) => ParsedDocument::Resource(document),
         Err(invalid) => ParsedDocument::Invalid(invalid),
     }
@@ -244,21 +251,21 @@ pub fn from_json(
         document: 1,
         ..DocumentLocation::default()
     };
-    document(parsed, location, options).map_err(|invalid| FormatError::Invalid(vec![invalid]))
+    parse_document(parsed, location, options).map_err(|invalid| FormatError::Invalid(vec![invalid]))
 }
 
-fn document(
+fn parse_document(
     parsed: Parsed,
     mut location: DocumentLocation,
     options: &ReadOptions<'_>,
 ) -> Result<Document, InvalidDocument> {
     let node = &parsed.node;
     let format = detect_format(node);
-    let read = match format {
+    let result = match format {
         DocumentFormat::Universal => universal::read(node, options),
         DocumentFormat::Kubernetes => kubernetes::read(node, options),
     };
-    match read {
+    match result {
         Ok(resource) => {
             location.resource = resource.key.to_string();
             let mut warnings = parsed.duplicates;
@@ -284,10 +291,10 @@ fn document(
             })
         }
         Err(violations) => {
-            location.resource = title(node, format);
+            location.resource = describe_resource(node, format);
             let lines = violations
                 .iter()
-                .map(|violation| node.line(&violation.field));
+                .map(|violation| node.line_for_field(&violation.field));
             Err(InvalidDocument {
                 lines: lines.collect(),
                 location,
@@ -298,10 +305,10 @@ fn document(
 }
 
 /// Returns the kind, mesh and name of an invalid document, as far as they are present.
-fn title(node: &DocumentNode, format: DocumentFormat) -> String {
+fn describe_resource(node: &DocumentNode, format: DocumentFormat) -> String {
     let text = |node: Option<&DocumentNode>| {
         let text = node.and_then(DocumentNode::as_text).unwrap_or_default();
-        truncate(text.to_owned(), MAX_NAME)
+        truncate(text.to_owned(), MAX_NAME_BYTES)
     };
     let (kind, name) = match format {
         DocumentFormat::Universal => (text(node.get("type")), text(node.get("name"))),

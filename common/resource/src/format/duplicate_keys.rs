@@ -10,65 +10,65 @@ use crate::violation::Violations;
 
 /// The YAML merge key. Its value, a map or a list of maps, supplies the keys that the enclosing map
 /// lacks.
-const MERGE: &str = "<<";
+const MERGE_KEY: &str = "<<";
 /// Maps with at most this many keys are checked for duplicates pairwise instead of with a set.
 const MAX_PAIRWISE_KEYS: usize = 12;
 
 type Entries = Vec<(DocumentKey, DocumentNode)>;
 
 /// Deduplicates keys, keeping the position of the first occurrence and the value of the last.
-/// Returns a warning for each duplicate.
-pub(crate) fn resolve(node: &mut DocumentNode, merges: bool) -> Violations {
+/// Returns a warning for each duplicate. Set `expand_merge_keys` for YAML, where `<<` is special.
+pub(crate) fn resolve(node: &mut DocumentNode, expand_merge_keys: bool) -> Violations {
     let mut resolver = Resolver {
         path: Path::default(),
         duplicates: Violations::new(),
-        merges,
+        expand_merge_keys,
     };
-    resolver.node(node);
+    resolver.visit(node);
     resolver.duplicates
 }
 
 struct Resolver {
     path: Path,
     duplicates: Violations,
-    merges: bool,
+    expand_merge_keys: bool,
 }
 
 impl Resolver {
-    fn node(&mut self, node: &mut DocumentNode) {
+    fn visit(&mut self, node: &mut DocumentNode) {
         match node {
             DocumentNode::List(items) => {
                 for (index, item) in items.iter_mut().enumerate() {
                     if matches!(item, DocumentNode::List(_) | DocumentNode::Map(_)) {
-                        let parent = self.path.index(index);
-                        self.node(item);
+                        let parent = self.path.push_index(index);
+                        self.visit(item);
                         self.path.truncate(parent);
                     }
                 }
             }
             DocumentNode::Map(entries) => {
-                self.last_wins(entries);
+                self.deduplicate(entries);
                 for (key, value) in entries.iter_mut() {
-                    if self.merges && **key == *MERGE {
+                    if self.expand_merge_keys && **key == *MERGE_KEY {
                         // Duplicates in a merged map were already reported where it is defined.
                         let reported = mem::take(&mut self.duplicates);
-                        self.node(value);
+                        self.visit(value);
                         self.duplicates = reported;
                     } else if matches!(value, DocumentNode::List(_) | DocumentNode::Map(_)) {
                         let parent = self.push_key(key);
-                        self.node(value);
+                        self.visit(value);
                         self.path.truncate(parent);
                     }
                 }
-                if self.merges {
-                    merge(entries);
+                if self.expand_merge_keys {
+                    apply_merge_keys(entries);
                 }
             }
             _ => {}
         }
     }
 
-    fn last_wins(&mut self, entries: &mut Entries) {
+    fn deduplicate(&mut self, entries: &mut Entries) {
         if keys_are_unique(entries) {
             return;
         }
@@ -80,7 +80,9 @@ impl Resolver {
                 .and_then(|position| unique.get_mut(*position));
             match existing {
                 // A map may have several merge keys.
-                Some(_) if self.merges && *key == *MERGE => unique.push((key, value)),
+                Some(_) if self.expand_merge_keys && *key == *MERGE_KEY => {
+                    unique.push((key, value))
+                }
                 Some(first) => {
                     self.report_duplicate(&key);
                     *first = (key, value);
@@ -107,9 +109,9 @@ impl Resolver {
     fn push_key(&mut self, key: &str) -> usize {
         let plain = key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
         if plain || self.path.as_str().is_empty() {
-            self.path.field(key)
+            self.path.push_field(key)
         } else {
-            self.path.key(key)
+            self.path.push_key(key)
         }
     }
 }
@@ -131,19 +133,20 @@ fn keys_are_unique(entries: &[(DocumentKey, DocumentNode)]) -> bool {
 
 /// Appends the keys merged by `<<` after the map's own keys. A `<<` whose value cannot be merged
 /// stays an ordinary key.
-fn merge(entries: &mut Entries) {
-    let merges = |(key, value): &(DocumentKey, DocumentNode)| {
-        let map = |node: &DocumentNode| matches!(node, DocumentNode::Map(_));
-        **key == *MERGE
+fn apply_merge_keys(entries: &mut Entries) {
+    let is_merge_entry = |(key, value): &(DocumentKey, DocumentNode)| {
+        let is_map = |node: &DocumentNode| matches!(node, DocumentNode::Map(_));
+        **key == *MERGE_KEY
             && match value {
-                DocumentNode::List(items) => items.iter().all(map),
-                node => map(node),
+                DocumentNode::List(items) => items.iter().all(is_map),
+                node => is_map(node),
             }
     };
-    if !entries.iter().any(merges) {
+    if !entries.iter().any(is_merge_entry) {
         return;
     }
-    let (merged, explicit): (Entries, Entries) = mem::take(entries).into_iter().partition(merges);
+    let (merged, explicit): (Entries, Entries) =
+        mem::take(entries).into_iter().partition(is_merge_entry);
     *entries = explicit;
     let mut seen: BTreeSet<String> = entries.iter().map(|(key, _)| key.to_string()).collect();
     let maps = merged.into_iter().flat_map(|(_, value)| match value {

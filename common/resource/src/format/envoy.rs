@@ -13,7 +13,7 @@ use crate::format::proto_json::duration;
 use crate::format::yaml;
 
 /// Resource types that a template may add.
-const RESOURCES: [&str; 6] = [
+const RESOURCE_TYPES: [&str; 6] = [
     "envoy.config.cluster.v3.Cluster",
     "envoy.config.endpoint.v3.ClusterLoadAssignment",
     "envoy.config.listener.v3.Listener",
@@ -21,25 +21,25 @@ const RESOURCES: [&str; 6] = [
     "envoy.extensions.transport_sockets.tls.v3.Secret",
     "envoy.service.runtime.v3.Runtime",
 ];
-const TYPE: &str = "@type";
+const TYPE_KEY: &str = "@type";
 
 /// Parses `text` as the message with the given full name and encodes it deterministically.
 ///
 /// # Errors
 /// Returns a user-facing reason if the text is not a document, or has an unknown field, unknown
 /// type or mistyped value.
-pub fn message(name: &str, text: &str) -> Result<Vec<u8>, String> {
-    let node = document(text)?;
-    let json = to_proto_json(Some(&find(name)?), &node);
+pub fn parse_message(name: &str, text: &str) -> Result<Vec<u8>, String> {
+    let node = parse_document(text)?;
+    let json = to_proto_json(Some(&find_descriptor(name)?), &node);
     descriptor::from_json(name, &json).map_err(|error| error.to_string())
 }
 
 /// Parses `text` as a patch for the message with the given full name.
 ///
 /// # Errors
-/// Same as [`message`].
-pub fn patch(name: &str, text: &str) -> Result<Patch, String> {
-    let json = to_proto_json(Some(&find(name)?), &document(text)?);
+/// Same as [`parse_message`].
+pub fn parse_patch(name: &str, text: &str) -> Result<Patch, String> {
+    let json = to_proto_json(Some(&find_descriptor(name)?), &parse_document(text)?);
     Patch::from_json(name, json).map_err(|error| error.to_string())
 }
 
@@ -47,9 +47,9 @@ pub fn patch(name: &str, text: &str) -> Result<Patch, String> {
 /// full name of the filter message.
 ///
 /// # Errors
-/// Same as [`message`]. Also fails if `typedConfig` is missing.
-pub fn config_patch(name: &str, text: &str) -> Result<Patch, String> {
-    let mut json = to_proto_json(Some(&find(name)?), &document(text)?);
+/// Same as [`parse_message`]. Also fails if `typedConfig` is missing.
+pub fn parse_config_patch(name: &str, text: &str) -> Result<Patch, String> {
+    let mut json = to_proto_json(Some(&find_descriptor(name)?), &parse_document(text)?);
     descriptor::from_json(name, &json).map_err(|error| error.to_string())?;
     let config = json.as_object_mut().and_then(|filter| {
         let config = filter.remove("typedConfig");
@@ -58,7 +58,7 @@ pub fn config_patch(name: &str, text: &str) -> Result<Patch, String> {
     let Some(Value::Object(mut config)) = config else {
         return Err("typedConfig is missing".to_owned());
     };
-    let type_url = config.remove(TYPE);
+    let type_url = config.remove(TYPE_KEY);
     let type_url = type_url
         .as_ref()
         .and_then(Value::as_str)
@@ -69,25 +69,25 @@ pub fn config_patch(name: &str, text: &str) -> Result<Patch, String> {
 /// Parses an xDS resource that declares its `@type`, and returns its full name and encoding.
 ///
 /// # Errors
-/// Same as [`message`]. Also fails if the type is not a supported resource type.
-pub fn resource(text: &str) -> Result<(String, Vec<u8>), String> {
-    let node = document(text)?;
+/// Same as [`parse_message`]. Also fails if the type is not a supported resource type.
+pub fn parse_resource(text: &str) -> Result<(String, Vec<u8>), String> {
+    let node = parse_document(text)?;
     let url = node
-        .get(TYPE)
+        .get(TYPE_KEY)
         .and_then(DocumentNode::as_text)
-        .ok_or_else(|| format!("{TYPE} is missing"))?;
+        .ok_or_else(|| format!("{TYPE_KEY} is missing"))?;
     let name = full_name(url);
-    if !RESOURCES.contains(&name) {
+    if !RESOURCE_TYPES.contains(&name) {
         return Err(format!(
-            "{TYPE} must be one of {}",
-            RESOURCES
+            "{TYPE_KEY} must be one of {}",
+            RESOURCE_TYPES
                 .map(|name| format!("type.googleapis.com/{name}"))
                 .join(", ")
         ));
     }
-    let mut json = to_proto_json(Some(&find(name)?), &node);
+    let mut json = to_proto_json(Some(&find_descriptor(name)?), &node);
     if let Value::Object(fields) = &mut json {
-        fields.remove(TYPE);
+        fields.remove(TYPE_KEY);
     }
     let bytes = descriptor::from_json(name, &json).map_err(|error| error.to_string())?;
     Ok((name.to_owned(), bytes))
@@ -97,12 +97,12 @@ pub fn resource(text: &str) -> Result<(String, Vec<u8>), String> {
 ///
 /// # Errors
 /// Fails if the text is not a document.
-pub(crate) fn json(text: &str) -> Result<Value, String> {
-    document(text).map(|node| to_proto_json(None, &node))
+pub(crate) fn parse_to_json(text: &str) -> Result<Value, String> {
+    parse_document(text).map(|node| to_proto_json(None, &node))
 }
 
 /// Parses `text`, which must be a single document containing an object.
-pub(crate) fn document(text: &str) -> Result<DocumentNode, String> {
+pub(crate) fn parse_document(text: &str) -> Result<DocumentNode, String> {
     let mut documents = yaml::parse(text, "value").map_err(|error| error.to_string())?;
     match (documents.pop(), documents.is_empty()) {
         // The text is nested in a resource field, so a warning would not reach the user.
@@ -121,7 +121,7 @@ pub(crate) fn document(text: &str) -> Result<DocumentNode, String> {
     }
 }
 
-fn find(name: &str) -> Result<MessageDescriptor, String> {
+fn find_descriptor(name: &str) -> Result<MessageDescriptor, String> {
     descriptor::envoy()
         .get_message_by_name(name)
         .ok_or_else(|| format!("{name} is not an Envoy API message"))
@@ -150,20 +150,20 @@ fn to_proto_json(descriptor: Option<&MessageDescriptor>, node: &DocumentNode) ->
                 .map(|item| to_proto_json(descriptor, item))
                 .collect(),
         ),
-        DocumentNode::Map(entries) => Value::Object(object(descriptor, node, entries)),
+        DocumentNode::Map(entries) => Value::Object(object_to_json(descriptor, node, entries)),
     }
 }
 
-fn object(
+fn object_to_json(
     descriptor: Option<&MessageDescriptor>,
     node: &DocumentNode,
     entries: &[(DocumentKey, DocumentNode)],
 ) -> Map<String, Value> {
     // An `Any` is described by its `@type`.
     let inner = node
-        .get(TYPE)
+        .get(TYPE_KEY)
         .and_then(DocumentNode::as_text)
-        .and_then(|url| find(full_name(url)).ok());
+        .and_then(|url| find_descriptor(full_name(url)).ok());
     // The keys of a `Struct` are arbitrary and must not be looked up as fields of the `Struct`
     // message.
     let descriptor = inner

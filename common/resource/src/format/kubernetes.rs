@@ -29,7 +29,7 @@ const SECRET_TYPE: &str = "system.kuma.io/secret";
 const GLOBAL_SECRET_TYPE: &str = "system.kuma.io/global-secret";
 /// Labels that are stored as annotations on Kubernetes, because their values may exceed the label
 /// length limit (kubernetes §4.3).
-const ANNOTATIONS: [&str; 3] = [
+const ANNOTATION_LABELS: [&str; 3] = [
     label::DISPLAY_NAME,
     "k8s.kuma.io/service-account",
     "kuma.io/workload",
@@ -42,13 +42,13 @@ const ANNOTATIONS: [&str; 3] = [
 pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, Violations> {
     let name = resource.key.kind.as_str();
     let mut violations = Violations::new();
-    let Some(kind) = metadata::kind(name, "kind", &mut violations) else {
+    let Some(kind) = metadata::lookup_kind(name, "kind", &mut violations) else {
         return Err(violations);
     };
     if is_secret(kind) || name == Config::DESCRIPTOR.name {
         return core_object(resource, kind, system_namespace);
     }
-    let spec = spec::fields(kind, &resource.spec)?;
+    let spec = spec::decode_fields(kind, &resource.spec)?;
     let mut object = type_meta(API_VERSION, name);
     let (name, namespace) = match resource.key.name.rsplit_once('.') {
         _ if !kind.descriptor.namespaced => (resource.key.name.as_str(), None),
@@ -101,7 +101,7 @@ fn core_object(
         let spec = system::Config::decode(resource.spec.clone()).map_err(decode_error)?;
         object.insert(
             "data".to_owned(),
-            metadata::object([("config".to_owned(), spec.config)]),
+            metadata::string_object([("config".to_owned(), spec.config)]),
         );
     } else {
         let spec = system::Secret::decode(resource.spec.clone()).map_err(decode_error)?;
@@ -114,7 +114,7 @@ fn core_object(
         let data = spec
             .data
             .map(|data| ("value".to_owned(), BASE64.encode(data)));
-        object.insert("data".to_owned(), metadata::object(data));
+        object.insert("data".to_owned(), metadata::string_object(data));
     }
     Ok(Value::Object(object))
 }
@@ -142,12 +142,15 @@ fn object_metadata(resource: &Resource, name: &str, namespace: Option<&str>) -> 
     let (annotations, labels): (Vec<_>, Vec<_>) = resource
         .labels
         .iter()
-        .partition(|(key, _)| ANNOTATIONS.contains(key));
+        .partition(|(key, _)| ANNOTATION_LABELS.contains(key));
     if !labels.is_empty() {
-        map.insert("labels".to_owned(), metadata::object(labels));
+        map.insert("labels".to_owned(), metadata::string_object(labels));
     }
     if !annotations.is_empty() {
-        map.insert("annotations".to_owned(), metadata::object(annotations));
+        map.insert(
+            "annotations".to_owned(),
+            metadata::string_object(annotations),
+        );
     }
     if resource.created != Stamp::default() {
         let time = resource.created.time.strftime("%Y-%m-%dT%H:%M:%SZ");
@@ -165,8 +168,8 @@ pub(crate) fn read(
     options: &ReadOptions<'_>,
 ) -> Result<ParsedResource, Violations> {
     let mut violations = Violations::new();
-    let api_version = metadata::text(node.get("apiVersion"), "apiVersion", &mut violations);
-    let kind_name = metadata::text(node.get("kind"), "kind", &mut violations);
+    let api_version = metadata::read_string(node.get("apiVersion"), "apiVersion", &mut violations);
+    let kind_name = metadata::read_string(node.get("kind"), "kind", &mut violations);
     let kind = match (api_version.as_str(), kind_name.as_str()) {
         ("v1", "Secret") => secret_kind(node, &mut violations),
         ("v1", "ConfigMap") => registry::by_name(Config::DESCRIPTOR.name),
@@ -177,7 +180,7 @@ pub(crate) fn read(
             );
             None
         }
-        (API_VERSION, name) => metadata::kind(name, "kind", &mut violations),
+        (API_VERSION, name) => metadata::lookup_kind(name, "kind", &mut violations),
         (other, name) => {
             violations.add(
                 "apiVersion",
@@ -193,12 +196,12 @@ pub(crate) fn read(
     };
     let empty = DocumentNode::Map(Vec::new());
     let object_meta = node.get("metadata").unwrap_or(&empty);
-    let mut labels = metadata::string_map(
+    let mut labels = metadata::read_string_map(
         object_meta.get("labels"),
         "metadata.labels",
         &mut violations,
     );
-    let annotations = metadata::string_map(
+    let annotations = metadata::read_string_map(
         object_meta.get("annotations"),
         "metadata.annotations",
         &mut violations,
@@ -206,14 +209,14 @@ pub(crate) fn read(
     labels.extend(
         annotations
             .into_iter()
-            .filter(|(key, _)| ANNOTATIONS.contains(&key.as_str())),
+            .filter(|(key, _)| ANNOTATION_LABELS.contains(&key.as_str())),
     );
-    let name = name(kind, object_meta, options, &mut violations);
-    let mesh = mesh(kind, node, &labels, options, &mut violations);
+    let name = read_name(kind, object_meta, options, &mut violations);
+    let mesh = read_mesh(kind, node, &labels, options, &mut violations);
     let spec = match kind.descriptor.name {
-        name if name == Config::DESCRIPTOR.name => config_spec(node, &mut violations),
-        _ if is_secret(kind) => secret_spec(node, &mut violations),
-        _ => spec(kind, node, options, &mut violations),
+        name if name == Config::DESCRIPTOR.name => read_config_spec(node, &mut violations),
+        _ if is_secret(kind) => read_secret_spec(node, &mut violations),
+        _ => read_spec(kind, node, options, &mut violations),
     };
     if violations.is_empty() {
         Ok(ParsedResource {
@@ -232,7 +235,7 @@ fn is_secret(kind: &KindEntry) -> bool {
 }
 
 fn secret_kind(node: &DocumentNode, violations: &mut Violations) -> Option<&'static KindEntry> {
-    match metadata::text(node.get("type"), "type", violations).as_str() {
+    match metadata::read_string(node.get("type"), "type", violations).as_str() {
         SECRET_TYPE => registry::by_name(Secret::DESCRIPTOR.name),
         GLOBAL_SECRET_TYPE => registry::by_name(GlobalSecret::DESCRIPTOR.name),
         _ => {
@@ -245,14 +248,14 @@ fn secret_kind(node: &DocumentNode, violations: &mut Violations) -> Option<&'sta
     }
 }
 
-fn name(
+fn read_name(
     kind: &KindEntry,
     object_meta: &DocumentNode,
     options: &ReadOptions<'_>,
     violations: &mut Violations,
 ) -> String {
-    let name = metadata::required(object_meta.get("name"), "metadata.name", violations);
-    let namespace = metadata::text(
+    let name = metadata::read_required_string(object_meta.get("name"), "metadata.name", violations);
+    let namespace = metadata::read_string(
         object_meta.get("namespace"),
         "metadata.namespace",
         violations,
@@ -269,7 +272,7 @@ fn name(
     }
 }
 
-fn mesh(
+fn read_mesh(
     kind: &KindEntry,
     node: &DocumentNode,
     labels: &std::collections::BTreeMap<String, String>,
@@ -293,11 +296,11 @@ fn mesh(
     }
     match labels.get(label::MESH) {
         Some(label) if kind.descriptor.is_opaque() => label.clone(),
-        _ => metadata::mesh(node, labels, options.default_mesh, violations),
+        _ => metadata::read_mesh(node, labels, options.default_mesh, violations),
     }
 }
 
-fn spec(
+fn read_spec(
     kind: &KindEntry,
     node: &DocumentNode,
     options: &ReadOptions<'_>,
@@ -317,21 +320,21 @@ fn spec(
         &[],
     ) {
         Ok(spec) => spec.to_vec(),
-        Err(more) => {
-            violations.extend(metadata::prefix_paths("spec", more));
+        Err(spec_violations) => {
+            violations.extend(metadata::prefix_paths("spec", spec_violations));
             Vec::new()
         }
     }
 }
 
 /// Reads the base64 `data.value` or the plain `stringData.value`.
-fn secret_spec(node: &DocumentNode, violations: &mut Violations) -> Vec<u8> {
+fn read_secret_spec(node: &DocumentNode, violations: &mut Violations) -> Vec<u8> {
     let plain = node.get("stringData").and_then(|data| data.get("value"));
     let data = if let Some(plain) = plain {
-        metadata::text(Some(plain), "stringData.value", violations).into_bytes()
+        metadata::read_string(Some(plain), "stringData.value", violations).into_bytes()
     } else {
         let encoded = node.get("data").and_then(|data| data.get("value"));
-        let text = metadata::text(encoded, "data.value", violations);
+        let text = metadata::read_string(encoded, "data.value", violations);
         let text: String = text.chars().filter(|c| !c.is_ascii_whitespace()).collect();
         BASE64.decode(text).unwrap_or_else(|_| {
             violations.add("data.value", "must be base64 with padding");
@@ -344,8 +347,8 @@ fn secret_spec(node: &DocumentNode, violations: &mut Violations) -> Vec<u8> {
     system::Secret { data: Some(data) }.encode_to_vec()
 }
 
-fn config_spec(node: &DocumentNode, violations: &mut Violations) -> Vec<u8> {
+fn read_config_spec(node: &DocumentNode, violations: &mut Violations) -> Vec<u8> {
     let config = node.get("data").and_then(|data| data.get("config"));
-    let config = metadata::text(config, "data.config", violations);
+    let config = metadata::read_string(config, "data.config", violations);
     system::Config { config }.encode_to_vec()
 }

@@ -20,7 +20,7 @@ impl fmt::Debug for KeyLines {
 
 impl DocumentNode {
     /// Returns the line of a field or of its closest existing ancestor, or 0 if unknown.
-    pub(crate) fn line(&self, field: &str) -> u32 {
+    pub(crate) fn line_for_field(&self, field: &str) -> u32 {
         // Violation paths are relative to the spec or the metadata, which are nested one level
         // deeper in a Kubernetes object.
         let nested = ["spec", "metadata"].map(|key| self.get(key));
@@ -47,7 +47,7 @@ impl DocumentNode {
                 Self::Map(entries) => entries.iter().take(MAX_KEYS).find_map(|(key, value)| {
                     strip_key(rest, key).map(|rest| (Some(key.line), value, rest))
                 }),
-                Self::List(items) => index(rest).and_then(|(index, rest)| {
+                Self::List(items) => split_index(rest).and_then(|(index, rest)| {
                     let item = items.get(index)?;
                     let item_line = Some(item.first_line()).filter(|line| *line > 0);
                     Some((item_line.or(line), item, rest))
@@ -80,7 +80,7 @@ fn normalize_name(name: &str) -> impl Iterator<Item = u8> {
 }
 
 /// Splits `[7].rest` into the index and the rest.
-fn index(path: &str) -> Option<(usize, &str)> {
+fn split_index(path: &str) -> Option<(usize, &str)> {
     let (index, rest) = path.strip_prefix('[')?.split_once(']')?;
     Some((index.parse().ok()?, strip_dot(rest)))
 }
@@ -91,7 +91,7 @@ fn strip_dot(rest: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use crate::format::{ParsedDocument, ReadOptions, entries};
+    use crate::format::{ParsedDocument, ReadOptions, parse_documents};
 
     #[test]
     fn field_or_closest_ancestor_is_located_in_both_formats() {
@@ -121,7 +121,7 @@ items:
             lines: true,
             ..ReadOptions::default()
         };
-        let entries = entries(text, "x", &options).unwrap();
+        let entries = parse_documents(text, "x", &options).unwrap();
         let found = |number: usize, field: &str| match &entries[number] {
             ParsedDocument::Resource(document) => document.location_of(field).line,
             other => panic!("{other:?}"),

@@ -9,17 +9,18 @@ use super::node::DocumentNode;
 use super::proto_json::nearest;
 use crate::kind::KindEntry;
 use crate::meta::{Stamp, label};
-use crate::name::MAX_NAME;
+use crate::name::MAX_NAME_BYTES;
 use crate::registry::{self, KINDS};
 use crate::validation::CANNOT_BE_EMPTY;
 use crate::violation::{Violations, truncate};
 
 /// Kinds that exist only as objects in a Kubernetes zone and are not control plane resources.
-const KUBERNETES_ONLY: [&str; 3] = ["MeshGatewayInstance", "MeshGatewayConfig", "ContainerPatch"];
+const KUBERNETES_ONLY_KINDS: [&str; 3] =
+    ["MeshGatewayInstance", "MeshGatewayConfig", "ContainerPatch"];
 
 /// Kuma's read-only status kinds. Users do not write them, and no configuration is rendered from
 /// them.
-const REPORTS: [&str; 11] = [
+const STATUS_KINDS: [&str; 11] = [
     "DataplaneInsight",
     "DataplaneOverview",
     "MeshInsight",
@@ -37,17 +38,17 @@ const REPORTS: [&str; 11] = [
 const UNKNOWN_TIME: &str = "0001-01-01T00:00:00Z";
 
 /// Returns whether the kind only has an effect in a Kubernetes zone.
-pub(crate) fn is_for_kubernetes(name: &str) -> bool {
-    KUBERNETES_ONLY.contains(&name)
+pub(crate) fn is_kubernetes_only(name: &str) -> bool {
+    KUBERNETES_ONLY_KINDS.contains(&name)
 }
 
 /// Returns whether the kind is status that a control plane reports.
-pub(crate) fn is_report(name: &str) -> bool {
-    REPORTS.contains(&name)
+pub(crate) fn is_status_kind(name: &str) -> bool {
+    STATUS_KINDS.contains(&name)
 }
 
 /// Looks up a kind by name. If there is none, adds a violation at `field`.
-pub(crate) fn kind(
+pub(crate) fn lookup_kind(
     name: &str,
     field: &str,
     violations: &mut Violations,
@@ -55,12 +56,12 @@ pub(crate) fn kind(
     if let Some(kind) = registry::by_name(name) {
         return Some(kind);
     }
-    let truncated = truncate(name.to_owned(), MAX_NAME);
-    let reason = if is_for_kubernetes(name) {
+    let truncated = truncate(name.to_owned(), MAX_NAME_BYTES);
+    let reason = if is_kubernetes_only(name) {
         format!(
             "{name} must be created with `kubectl apply` in a Kubernetes zone, not through a control plane"
         )
-    } else if is_report(name) {
+    } else if is_status_kind(name) {
         format!("{name} is read-only status reported by a control plane: remove it")
     } else {
         let names = || KINDS.iter().map(|kind| kind.descriptor.name);
@@ -78,7 +79,7 @@ pub(crate) fn kind(
 
 /// Returns a string field. Returns an empty string if it is absent or null, or if it has another
 /// type, which is also a violation.
-pub(crate) fn text(
+pub(crate) fn read_string(
     node: Option<&DocumentNode>,
     field: &str,
     violations: &mut Violations,
@@ -95,8 +96,8 @@ pub(crate) fn text(
     }
 }
 
-/// Like [`text`], but the field must not be empty.
-pub(crate) fn required(
+/// Like [`read_string`], but the field must not be empty.
+pub(crate) fn read_required_string(
     node: Option<&DocumentNode>,
     field: &str,
     violations: &mut Violations,
@@ -108,11 +109,11 @@ pub(crate) fn required(
     if empty {
         violations.add(field, CANNOT_BE_EMPTY);
     }
-    text(node, field, violations)
+    read_string(node, field, violations)
 }
 
 /// Reads a map of strings, such as labels.
-pub(crate) fn string_map(
+pub(crate) fn read_string_map(
     node: Option<&DocumentNode>,
     field: &str,
     violations: &mut Violations,
@@ -148,13 +149,13 @@ pub(crate) fn string_map(
 ///
 /// Newer Kuma kinds take the mesh from a label, and older kinds from a field. A document with only
 /// the label must not silently end up in the default mesh.
-pub(crate) fn mesh(
+pub(crate) fn read_mesh(
     node: &DocumentNode,
     labels: &BTreeMap<String, String>,
     default: Option<&str>,
     violations: &mut Violations,
 ) -> String {
-    let mesh = text(node.get("mesh"), "mesh", violations);
+    let mesh = read_string(node.get("mesh"), "mesh", violations);
     if !mesh.is_empty() {
         return mesh;
     }
@@ -186,7 +187,7 @@ pub(crate) fn check_time(node: Option<&DocumentNode>, field: &str, violations: &
 }
 
 /// Formats a stamp's time for the REST API.
-pub(crate) fn print_time(stamp: &Stamp) -> Value {
+pub(crate) fn format_time(stamp: &Stamp) -> Value {
     if *stamp == Stamp::default() {
         Value::from(UNKNOWN_TIME)
     } else {
@@ -195,7 +196,7 @@ pub(crate) fn print_time(stamp: &Stamp) -> Value {
 }
 
 /// Builds a JSON object with string values.
-pub(crate) fn object<T: Into<String>>(entries: impl IntoIterator<Item = (T, T)>) -> Value {
+pub(crate) fn string_object<T: Into<String>>(entries: impl IntoIterator<Item = (T, T)>) -> Value {
     Value::Object(
         entries
             .into_iter()

@@ -44,9 +44,9 @@ fn kuma_skip_reason(kind: &str, mode: ParseMode) -> Option<String> {
     if mode != ParseMode::ReadOnly {
         return None;
     }
-    if metadata::is_report(kind) {
+    if metadata::is_status_kind(kind) {
         return Some("it is read-only status reported by a control plane".to_owned());
     }
-    metadata::is_for_kubernetes(kind)
+    metadata::is_kubernetes_only(kind)
         .then(|| "it only has an effect in a Kubernetes zone".to_owned())
 }

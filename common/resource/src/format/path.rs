@@ -9,7 +9,7 @@ pub(crate) struct Path(String);
 
 impl Path {
     /// Appends a message field. Pass the result to `truncate` to remove it again.
-    pub(crate) fn field(&mut self, name: &str) -> usize {
+    pub(crate) fn push_field(&mut self, name: &str) -> usize {
         let parent_len = self.0.len();
         if parent_len > 0 {
             self.0.push('.');
@@ -19,7 +19,7 @@ impl Path {
     }
 
     /// Appends a user-defined map key.
-    pub(crate) fn key(&mut self, key: &str) -> usize {
+    pub(crate) fn push_key(&mut self, key: &str) -> usize {
         let parent_len = self.0.len();
         // Writing to a string cannot fail.
         let _ = write!(self.0, "[{key:?}]");
@@ -27,7 +27,7 @@ impl Path {
     }
 
     /// Appends a list index.
-    pub(crate) fn index(&mut self, index: usize) -> usize {
+    pub(crate) fn push_index(&mut self, index: usize) -> usize {
         let parent_len = self.0.len();
         let _ = write!(self.0, "[{index}]");
         parent_len

@@ -46,13 +46,13 @@ pub(crate) fn decode_node(
     strictness: Strictness,
     ignored_keys: &[&str],
 ) -> Result<Vec<u8>, Violations> {
-    let descriptor = descriptor(message)?;
+    let descriptor = find_descriptor(message)?;
     let mut decoder = decode::Decoder::new(strictness);
     let message = match node {
         DocumentNode::Map(entries) if !ignored_keys.is_empty() => {
-            decoder.fields(&descriptor, entries, ignored_keys)
+            decoder.decode_fields(&descriptor, entries, ignored_keys)
         }
-        node => decoder.message(&descriptor, node),
+        node => decoder.decode_message(&descriptor, node),
     };
     let violations = decoder.finish();
     if violations.is_empty() {
@@ -68,17 +68,17 @@ pub(crate) fn decode_node(
 /// # Errors
 /// Fails if the bytes do not decode as that message.
 pub fn encode(message: &str, bytes: &[u8]) -> Result<Map<String, Value>, Violations> {
-    let descriptor = descriptor(message)?;
+    let descriptor = find_descriptor(message)?;
     let message = DynamicMessage::decode(descriptor, bytes).map_err(|error| {
         single_violation(
             "",
             format!("failed to decode the stored {message}: {error}. Apply the resource again"),
         )
     })?;
-    Ok(encode::object(&message))
+    Ok(encode::encode_object(&message))
 }
 
-fn descriptor(message: &str) -> Result<MessageDescriptor, Violations> {
+fn find_descriptor(message: &str) -> Result<MessageDescriptor, Violations> {
     torii_proto::descriptor::kuma()
         .get_message_by_name(message)
         .ok_or_else(|| single_violation("", format!("unknown message type {message}")))

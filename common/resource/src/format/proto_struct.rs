@@ -17,7 +17,7 @@ fn field<'a>(object: Option<&'a Struct>, key: &str) -> Option<&'a Kind> {
 ///
 /// # Errors
 /// Fails if the value is not a string.
-pub fn text<'a>(object: Option<&'a Struct>, key: &str) -> Result<&'a str, String> {
+pub fn get_str<'a>(object: Option<&'a Struct>, key: &str) -> Result<&'a str, String> {
     match field(object, key) {
         None => Ok(""),
         Some(Kind::StringValue(text)) => Ok(text),
@@ -29,7 +29,7 @@ pub fn text<'a>(object: Option<&'a Struct>, key: &str) -> Result<&'a str, String
 ///
 /// # Errors
 /// Fails if the value is not a boolean.
-pub fn boolean(object: Option<&Struct>, key: &str) -> Result<Option<bool>, String> {
+pub fn get_bool(object: Option<&Struct>, key: &str) -> Result<Option<bool>, String> {
     match field(object, key) {
         None => Ok(None),
         Some(Kind::BoolValue(value)) => Ok(Some(*value)),
@@ -41,7 +41,7 @@ pub fn boolean(object: Option<&Struct>, key: &str) -> Result<Option<bool>, Strin
 ///
 /// # Errors
 /// Fails if the value is not an integer in range.
-pub fn unsigned(object: Option<&Struct>, key: &str) -> Result<u32, String> {
+pub fn get_u32(object: Option<&Struct>, key: &str) -> Result<u32, String> {
     let value = match field(object, key) {
         None => return Ok(0),
         Some(Kind::NumberValue(value))
@@ -64,7 +64,7 @@ pub fn unsigned(object: Option<&Struct>, key: &str) -> Result<u32, String> {
 ///
 /// # Errors
 /// Fails if the value is not an object.
-pub fn object<'a>(object: Option<&'a Struct>, key: &str) -> Result<Option<&'a Struct>, String> {
+pub fn get_object<'a>(object: Option<&'a Struct>, key: &str) -> Result<Option<&'a Struct>, String> {
     match field(object, key) {
         None => Ok(None),
         Some(Kind::StructValue(value)) => Ok(Some(value)),
@@ -76,7 +76,7 @@ pub fn object<'a>(object: Option<&'a Struct>, key: &str) -> Result<Option<&'a St
 ///
 /// # Errors
 /// Fails if the value is not a list of objects.
-pub fn objects<'a>(object: Option<&'a Struct>, key: &str) -> Result<Vec<&'a Struct>, String> {
+pub fn get_objects<'a>(object: Option<&'a Struct>, key: &str) -> Result<Vec<&'a Struct>, String> {
     match field(object, key) {
         None => Ok(Vec::new()),
         Some(Kind::ListValue(list)) => list

@@ -16,19 +16,19 @@ use crate::violation::Violations;
 ///
 /// # Errors
 /// Fails if the stored bytes do not decode as the kind's spec.
-pub fn fields(kind: &KindEntry, spec: &[u8]) -> Result<Map<String, Value>, Violations> {
+pub fn decode_fields(kind: &KindEntry, spec: &[u8]) -> Result<Map<String, Value>, Violations> {
     if !kind.descriptor.is_opaque() {
         return proto_json::encode(kind.descriptor.message, spec);
     }
     serde_json::from_slice(spec).map_err(|error| decode_error(kind, &error))
 }
 
-/// Parses the fields of a spec into its canonical encoding, skipping the keys in `metadata`.
+/// Parses the fields of a spec into its canonical encoding, skipping `ignored_keys`.
 pub(crate) fn read(
     kind: &KindEntry,
     node: &DocumentNode,
     strictness: Strictness,
-    metadata: &[&str],
+    ignored_keys: &[&str],
 ) -> Result<Bytes, Violations> {
     if kind.descriptor.is_opaque() {
         return match node {
@@ -40,7 +40,7 @@ pub(crate) fn read(
         };
     }
     let message = kind.descriptor.message;
-    let bytes = proto_json::decode_node(message, node, strictness, metadata)?;
+    let bytes = proto_json::decode_node(message, node, strictness, ignored_keys)?;
     kind.normalize(&bytes)
         .map(Bytes::from)
         .map_err(|error| decode_error(kind, &error))

@@ -14,7 +14,7 @@ use crate::violation::Violations;
 
 /// Top-level keys that are not part of the spec. `kri` and `status` appear in responses and are
 /// accepted in input.
-const METADATA: [&str; 8] = [
+const METADATA_KEYS: [&str; 8] = [
     "type",
     "mesh",
     "name",
@@ -26,7 +26,7 @@ const METADATA: [&str; 8] = [
 ];
 
 /// Field that holds the spec of opaque kinds. Other kinds have their spec fields at the top level.
-const SPEC: &str = "spec";
+const SPEC_KEY: &str = "spec";
 
 /// Parses a file as the CLI does: strictly, with mesh `default` for documents that omit it.
 /// Kubernetes objects are recognized by their `apiVersion`.
@@ -44,23 +44,23 @@ pub fn parse(text: &str, file: &str) -> Result<Vec<Document>, FormatError> {
 /// Fails if the kind is unknown or the stored spec does not decode.
 pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
     let to_error = |violations| {
-        let place = DocumentLocation {
+        let location = DocumentLocation {
             file: "store".to_owned(),
             resource: resource.key.to_string(),
             ..DocumentLocation::default()
         };
         FormatError::Invalid(vec![InvalidDocument {
-            location: place,
+            location,
             violations,
             lines: Vec::new(),
         }])
     };
     let name = resource.key.kind.as_str();
     let mut violations = Violations::new();
-    let Some(kind) = metadata::kind(name, "type", &mut violations) else {
+    let Some(kind) = metadata::lookup_kind(name, "type", &mut violations) else {
         return Err(to_error(violations));
     };
-    let fields = spec::fields(kind, &resource.spec).map_err(to_error)?;
+    let fields = spec::decode_fields(kind, &resource.spec).map_err(to_error)?;
 
     let mut map = Map::new();
     map.insert("type".to_owned(), Value::from(name));
@@ -70,17 +70,20 @@ pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
     map.insert("name".to_owned(), Value::from(resource.key.name.as_str()));
     map.insert(
         "creationTime".to_owned(),
-        metadata::print_time(&resource.created),
+        metadata::format_time(&resource.created),
     );
     map.insert(
         "modificationTime".to_owned(),
-        metadata::print_time(&resource.modified),
+        metadata::format_time(&resource.modified),
     );
     if !resource.labels.is_empty() {
-        map.insert("labels".to_owned(), metadata::object(&resource.labels));
+        map.insert(
+            "labels".to_owned(),
+            metadata::string_object(&resource.labels),
+        );
     }
     if kind.descriptor.is_opaque() {
-        map.insert(SPEC.to_owned(), Value::Object(fields));
+        map.insert(SPEC_KEY.to_owned(), Value::Object(fields));
     } else {
         map.extend(fields);
     }
@@ -118,7 +121,7 @@ pub(crate) fn read(
         );
         return Err(violations);
     };
-    let type_name = metadata::text(node.get("type"), "type", &mut violations);
+    let type_name = metadata::read_string(node.get("type"), "type", &mut violations);
     if type_name.is_empty() {
         if violations.is_empty() {
             violations.add(
@@ -128,14 +131,14 @@ pub(crate) fn read(
         }
         return Err(violations);
     }
-    let Some(kind) = metadata::kind(&type_name, "type", &mut violations) else {
+    let Some(kind) = metadata::lookup_kind(&type_name, "type", &mut violations) else {
         return Err(violations);
     };
-    let name = metadata::required(node.get("name"), "name", &mut violations);
-    let labels = metadata::string_map(node.get("labels"), "labels", &mut violations);
+    let name = metadata::read_required_string(node.get("name"), "name", &mut violations);
+    let labels = metadata::read_string_map(node.get("labels"), "labels", &mut violations);
     let mesh = match kind.descriptor.scope {
         Scope::Global => String::new(),
-        Scope::Mesh => metadata::mesh(node, &labels, options.default_mesh, &mut violations),
+        Scope::Mesh => metadata::read_mesh(node, &labels, options.default_mesh, &mut violations),
     };
     metadata::check_time(node.get("creationTime"), "creationTime", &mut violations);
     metadata::check_time(
@@ -144,19 +147,19 @@ pub(crate) fn read(
         &mut violations,
     );
 
-    let read = if kind.descriptor.is_opaque() {
+    let spec_result = if kind.descriptor.is_opaque() {
         let keys = entries.iter().map(|(key, _)| &**key);
-        for key in keys.filter(|key| !METADATA.contains(key) && *key != SPEC) {
-            let reason = format!("unknown field: {type_name} fields belong under {SPEC}");
+        for key in keys.filter(|key| !METADATA_KEYS.contains(key) && *key != SPEC_KEY) {
+            let reason = format!("unknown field: {type_name} fields belong under {SPEC_KEY}");
             violations.add(key, reason);
         }
-        let fields = node.get(SPEC).unwrap_or(&DocumentNode::Null);
+        let fields = node.get(SPEC_KEY).unwrap_or(&DocumentNode::Null);
         spec::read(kind, fields, options.strictness, &[])
-            .map_err(|errors| metadata::prefix_paths(SPEC, errors))
+            .map_err(|errors| metadata::prefix_paths(SPEC_KEY, errors))
     } else {
-        spec::read(kind, node, options.strictness, &METADATA)
+        spec::read(kind, node, options.strictness, &METADATA_KEYS)
     };
-    match read {
+    match spec_result {
         Ok(spec) if violations.is_empty() => Ok(ParsedResource {
             kind,
             key: ResourceKey::new(kind.descriptor.name, &mesh, &name),
@@ -164,8 +167,8 @@ pub(crate) fn read(
             spec,
         }),
         Ok(_) => Err(violations),
-        Err(more) => {
-            violations.extend(more);
+        Err(spec_violations) => {
+            violations.extend(spec_violations);
             Err(violations)
         }
     }

@@ -53,9 +53,10 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Vec<Parsed>, FormatError> 
     {
         return Ok(vec![parsed]);
     }
-    let documents: Vec<Document> = serde_saphyr::from_multiple_with_options(text, options(text))
-        .map_err(|error| syntax_error(&error, text, file))?;
-    let documents = documents.into_iter().map(|Document { line, mut node }| {
+    let documents: Vec<LocatedNode> =
+        serde_saphyr::from_multiple_with_options(text, parser_options(text))
+            .map_err(|error| syntax_error(&error, text, file))?;
+    let documents = documents.into_iter().map(|LocatedNode { line, mut node }| {
         resolve_spans(&mut node, text);
         let duplicates = duplicate_keys::resolve(&mut node, true);
         Parsed {
@@ -103,7 +104,7 @@ pub fn to_text(value: &Value) -> Result<String, serde_saphyr::SerializeError> {
     serde_saphyr::to_string(value)
 }
 
-fn options(text: &str) -> Options {
+fn parser_options(text: &str) -> Options {
     let max_replayed = text.len().min(MAX_ALIAS_EVENTS);
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -119,7 +120,8 @@ fn options(text: &str) -> Options {
             max_total_replayed_events: max_replayed,
             max_replay_stack_depth: 16,
         },
-        // The `duplicate_keys` module handles both in one bounded pass, and reports warnings.
+        // The `duplicate_keys` module handles duplicate keys and merge keys in one bounded pass,
+        // and reports warnings.
         duplicate_keys: serde_saphyr::options::DuplicateKeyPolicy::PassThrough,
         merge_keys: serde_saphyr::options::MergeKeyPolicy::AsOrdinary,
         emit_comments: false,
@@ -132,10 +134,11 @@ fn options(text: &str) -> Options {
 /// Returns whether errors may quote lines of the text. Errors end up in CI logs, which have more
 /// readers than the documents do.
 fn is_safe_to_quote(text: &str) -> bool {
-    // The first letters are omitted so that both capitalizations match.
-    let words = ["ecret", "PRIVATE KEY", "nline", "oken", "assword"];
-    let mut words = words.into_iter();
-    !words.any(|word| memmem::find(text.as_bytes(), word.as_bytes()).is_some())
+    // The first letters of secret, inline, token and password are omitted so that both
+    // capitalizations match.
+    let secret_markers = ["ecret", "PRIVATE KEY", "nline", "oken", "assword"];
+    let mut secret_markers = secret_markers.into_iter();
+    !secret_markers.any(|marker| memmem::find(text.as_bytes(), marker.as_bytes()).is_some())
 }
 
 fn syntax_error(error: &serde_saphyr::Error, text: &str, file: &str) -> FormatError {
@@ -225,7 +228,7 @@ impl InputFormat for Yaml {
     type Key = Spanned<String>;
 
     fn read<'de, D: Deserializer<'de>>(self, deserializer: D) -> Result<DocumentNode, D::Error> {
-        Document::deserialize(deserializer).map(|document| document.node)
+        LocatedNode::deserialize(deserializer).map(|document| document.node)
     }
 }
 
@@ -240,12 +243,12 @@ fn line(location: &serde_saphyr::Location) -> u32 {
 }
 
 /// A YAML node and the line where it starts.
-struct Document {
+struct LocatedNode {
     line: u32,
     node: DocumentNode,
 }
 
-impl<'de> Deserialize<'de> for Document {
+impl<'de> Deserialize<'de> for LocatedNode {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Bare(DocumentNode);
 

@@ -7,7 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::circuit_breaker::conf::{Detectors, Thresh
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::validation::{CANNOT_BE_EMPTY, check_connection, envoy_duration};
+use crate::validation::{CANNOT_BE_EMPTY, check_connection, check_envoy_duration};
 use crate::violation::Violations;
 
 const PERCENT_RANGE: &str = "has to be in [0 - 100] range";
@@ -40,8 +40,8 @@ impl Kind for CircuitBreaker {
         let Some(conf) = &spec.conf else {
             return violations;
         };
-        envoy_duration("conf.interval", conf.interval.as_ref(), 1, &mut violations);
-        envoy_duration(
+        check_envoy_duration("conf.interval", conf.interval.as_ref(), 1, &mut violations);
+        check_envoy_duration(
             "conf.baseEjectionTime",
             conf.base_ejection_time.as_ref(),
             1,
@@ -108,7 +108,7 @@ connection_policy!(CircuitBreaker applies_to Listener, Client);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+    use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
     fn conf(conf: &str) -> String {
         format!(
@@ -119,7 +119,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
 
     #[test]
     fn one_detector_or_threshold_is_sufficient() {
-        for good in [
+        for valid in [
             "{detectors: {totalErrors: {}}}",
             "{thresholds: {maxRetries: 0}}",
             "{interval: 5s, baseEjectionTime: 30s, maxEjectionPercent: 100, splitExternalAndLocalErrors: true, \
@@ -128,8 +128,8 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
              failure: {requestVolume: 10, minimumHosts: 5, threshold: 85}}, \
              thresholds: {maxConnections: 1, maxPendingRequests: 2, maxRetries: 3, maxRequests: 4}}",
         ] {
-            assert!(kuma(&conf(good)).is_empty(), "{good}");
-            assert!(strict(&conf(good)).is_empty(), "{good}");
+            assert!(kuma_violations(&conf(valid)).is_empty(), "{valid}");
+            assert!(strict_violations(&conf(valid)).is_empty(), "{valid}");
         }
     }
 
@@ -141,7 +141,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
             "{detectors: {}, thresholds: {}}",
         ] {
             assert_eq!(
-                kuma(&conf(empty)),
+                kuma_violations(&conf(empty)),
                 ["conf: must have at least one of the detector or threshold configured"],
                 "{empty}"
             );
@@ -171,7 +171,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
         let yaml = conf(
             "{interval: 0s, baseEjectionTime: -1s, detectors: {standardDeviation: {factor: -0.1}}}",
         );
-        assert!(kuma(&yaml).is_empty());
+        assert!(kuma_violations(&yaml).is_empty());
         assert_eq!(
             strict_fields(&yaml),
             [

@@ -24,14 +24,14 @@ pub struct Dataplane;
 
 impl Dataplane {
     /// Default port of Envoy's admin interface on 127.0.0.1, used if `networking.admin` sets none.
-    pub const ADMIN_PORT: u32 = 9901;
+    pub const DEFAULT_ADMIN_PORT: u32 = 9901;
 
     /// Placeholder inbound port that Kuma zones use for a pod without a service
     /// (mesh-traffic §0.1).
     pub const SERVICELESS_PORT: u32 = 49_151;
 
     /// Returns mutable references to the tags of each inbound, then of the gateway.
-    pub fn all_tags(networking: &mut Networking) -> impl Iterator<Item = &mut Tags> {
+    pub fn tag_sets_mut(networking: &mut Networking) -> impl Iterator<Item = &mut Tags> {
         let inbounds = networking
             .inbound
             .iter_mut()
@@ -78,7 +78,7 @@ impl Kind for Dataplane {
             return;
         };
         if let Mode::Zone(zone) = context.mode {
-            for tags in Self::all_tags(networking) {
+            for tags in Self::tag_sets_mut(networking) {
                 tags.insert(tags::ZONE.to_owned(), zone.clone());
             }
         }

@@ -18,8 +18,8 @@ pub struct FaultInjection;
 impl FaultInjection {
     /// Parses a `responseBandwidth` limit such as `50 mbps` into kilobits per second. Returns
     /// `None` if it is invalid.
-    pub fn kbps(limit: &str) -> Option<u64> {
-        bandwidth::kbps(limit)
+    pub fn parse_kbps(limit: &str) -> Option<u64> {
+        bandwidth::parse_kbps(limit)
     }
 }
 

@@ -32,7 +32,7 @@ enum FieldType {
     Targets,
 }
 
-const fn field(name: &'static str, field_type: FieldType) -> Field {
+const fn optional(name: &'static str, field_type: FieldType) -> Field {
     Field {
         name,
         field_type,
@@ -48,10 +48,10 @@ const fn required(name: &'static str, field_type: FieldType) -> Field {
     }
 }
 
-const TARGET: Field = field("targetRef", FieldType::Target);
-const TO: Field = field("to", FieldType::Targets);
-const FROM: Field = field("from", FieldType::Targets);
-const RULES: Field = field("rules", FieldType::List);
+const TARGET: Field = optional("targetRef", FieldType::Target);
+const TO: Field = optional("to", FieldType::Targets);
+const FROM: Field = optional("from", FieldType::Targets);
+const RULES: Field = optional("rules", FieldType::List);
 
 /// Policies for outbound traffic.
 pub(crate) const OUTBOUND: &[Field] = &[TARGET, TO];
@@ -60,43 +60,43 @@ pub(crate) const INBOUND: &[Field] = &[TARGET, FROM, RULES];
 /// Policies for both directions.
 pub(crate) const BIDIRECTIONAL: &[Field] = &[TARGET, TO, FROM, RULES];
 /// Policies with a single configuration per proxy.
-pub(crate) const PROXY: &[Field] = &[TARGET, field("default", FieldType::Object)];
+pub(crate) const PROXY: &[Field] = &[TARGET, optional("default", FieldType::Object)];
 
 pub(crate) const HOSTNAME_GENERATOR: &[Field] = &[
     required("template", FieldType::String),
-    field("selector", FieldType::Object),
-    field("extension", FieldType::Object),
+    optional("selector", FieldType::Object),
+    optional("extension", FieldType::Object),
 ];
 pub(crate) const EXTERNAL_SERVICE: &[Field] = &[
     required("match", FieldType::Object),
-    field("endpoints", FieldType::List),
-    field("tls", FieldType::Object),
-    field("extension", FieldType::Object),
+    optional("endpoints", FieldType::List),
+    optional("tls", FieldType::Object),
+    optional("extension", FieldType::Object),
 ];
 pub(crate) const IDENTITY: &[Field] = &[
-    field("selector", FieldType::Object),
-    field("spiffeID", FieldType::Object),
-    field("provider", FieldType::Object),
+    optional("selector", FieldType::Object),
+    optional("spiffeID", FieldType::Object),
+    optional("provider", FieldType::Object),
 ];
 pub(crate) const MULTI_ZONE_SERVICE: &[Field] = &[
     required("selector", FieldType::Object),
     required("ports", FieldType::List),
 ];
 pub(crate) const OPEN_TELEMETRY_BACKEND: &[Field] = &[
-    field("endpoint", FieldType::Object),
-    field("protocol", FieldType::String),
-    field("env", FieldType::Object),
+    optional("endpoint", FieldType::Object),
+    optional("protocol", FieldType::String),
+    optional("env", FieldType::Object),
 ];
 pub(crate) const SERVICE: &[Field] = &[
-    field("selector", FieldType::Object),
-    field("ports", FieldType::List),
-    field("identities", FieldType::List),
-    field("state", FieldType::String),
+    optional("selector", FieldType::Object),
+    optional("ports", FieldType::List),
+    optional("identities", FieldType::List),
+    optional("state", FieldType::String),
 ];
 pub(crate) const TRUST: &[Field] = &[
     required("trustDomain", FieldType::String),
     required("caBundles", FieldType::List),
-    field("origin", FieldType::Object),
+    optional("origin", FieldType::Object),
 ];
 pub(crate) const ZONE_ADDRESS: &[Field] = &[
     required("address", FieldType::String),
@@ -122,10 +122,10 @@ const TARGET_KINDS: [&str; 9] = [
 pub(crate) const fn policy(
     name: &'static str,
     plural: &'static str,
-    short_name: &'static [&'static str],
+    short_names: &'static [&'static str],
     fields: &'static [Field],
 ) -> KindEntry {
-    mesh_scoped(name, plural, short_name, SyncFlags::BOTH, fields)
+    mesh_scoped(name, plural, short_names, SyncFlags::BOTH, fields)
 }
 
 /// Returns the entry for any other mesh-scoped kind.
@@ -245,7 +245,7 @@ fn check_target(path: &str, target: &Value, violations: &mut Violations) {
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::test_util::{kuma, kuma_fields};
+    use crate::kinds::test_util::{kuma_fields, kuma_violations};
 
     #[test]
     fn policy_structure_is_validated_but_not_semantics() {
@@ -254,14 +254,17 @@ mod tests {
             "{}",
             "{targetRef: {kind: Mesh}, to: [{targetRef: {kind: MeshService, name: b}, default: {of: tomorrow}}]}",
         ] {
-            assert!(kuma(&format!("{policy}{valid}")).is_empty(), "{valid}");
+            assert!(
+                kuma_violations(&format!("{policy}{valid}")).is_empty(),
+                "{valid}"
+            );
         }
-        let bad =
+        let invalid =
             "{form: [], to: [{}, {targetRef: {kind: Me}}], rules: 1, targetRef: {kind: Mesh}}";
-        let found = kuma(&format!("{policy}{bad}"));
+        let found = kuma_violations(&format!("{policy}{invalid}"));
         assert_eq!(found[0], "spec.form: unknown field, did you mean \"from\"?");
         assert_eq!(
-            kuma_fields(&format!("{policy}{bad}"))[1..],
+            kuma_fields(&format!("{policy}{invalid}"))[1..],
             [
                 "spec.to[0].targetRef",
                 "spec.to[1].targetRef.kind",
@@ -273,7 +276,7 @@ mod tests {
     #[test]
     fn missing_required_field_is_rejected() {
         assert_eq!(
-            kuma("type: HostnameGenerator\nname: g\nspec: {template: null}"),
+            kuma_violations("type: HostnameGenerator\nname: g\nspec: {template: null}"),
             ["spec.template: cannot be empty"]
         );
     }

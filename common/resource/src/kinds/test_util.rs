@@ -5,23 +5,23 @@ use crate::kind::{AdmissionContext, Mode};
 use crate::violation::Violation;
 
 /// Returns the violations of Kuma's rules as `field: reason`.
-pub(super) fn kuma(yaml: &str) -> Vec<String> {
-    run(yaml, false)
+pub(super) fn kuma_violations(yaml: &str) -> Vec<String> {
+    validate(yaml, false)
 }
 
 /// Returns the strict violations as `field: reason`.
-pub(super) fn strict(yaml: &str) -> Vec<String> {
-    run(yaml, true)
+pub(super) fn strict_violations(yaml: &str) -> Vec<String> {
+    validate(yaml, true)
 }
 
 /// Returns the fields that violate Kuma's rules.
 pub(super) fn kuma_fields(yaml: &str) -> Vec<String> {
-    fields(&kuma(yaml))
+    fields(&kuma_violations(yaml))
 }
 
 /// Returns the fields that violate the strict rules.
 pub(super) fn strict_fields(yaml: &str) -> Vec<String> {
-    fields(&strict(yaml))
+    fields(&strict_violations(yaml))
 }
 
 fn fields(violations: &[String]) -> Vec<String> {
@@ -40,7 +40,7 @@ pub(super) fn warned_fields(yaml: &str) -> Vec<String> {
     warnings.into_iter().map(|warning| warning.field).collect()
 }
 
-fn run(yaml: &str, strict: bool) -> Vec<String> {
+fn validate(yaml: &str, strict: bool) -> Vec<String> {
     let documents = universal::parse(yaml, "test.yaml").unwrap();
     let resource = &documents.first().unwrap().resource;
     let context = AdmissionContext {
@@ -51,7 +51,7 @@ fn run(yaml: &str, strict: bool) -> Vec<String> {
     };
     let validated = resource.kind.validate(&resource.spec, &context).unwrap();
     let found = if strict {
-        validated.strict
+        validated.strict_violations
     } else {
         validated.violations
     };

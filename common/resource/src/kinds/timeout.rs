@@ -7,7 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::timeout::conf::{Grpc, Http, Tcp};
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::validation::{CANNOT_BE_EMPTY, check_connection, envoy_duration, is_zero};
+use crate::validation::{CANNOT_BE_EMPTY, check_connection, check_envoy_duration, is_zero};
 use crate::violation::Violations;
 
 /// The `Timeout` kind.
@@ -36,7 +36,7 @@ impl Kind for Timeout {
         let Some(conf) = &spec.conf else {
             return violations;
         };
-        envoy_duration(
+        check_envoy_duration(
             "conf.connectTimeout",
             conf.connect_timeout.as_ref(),
             1,
@@ -44,7 +44,7 @@ impl Kind for Timeout {
         );
         for (field, duration) in other_timeouts(conf) {
             // Zero disables the timeout.
-            envoy_duration(
+            check_envoy_duration(
                 field,
                 duration.filter(|duration| !is_zero(duration)),
                 1,
@@ -111,7 +111,7 @@ connection_policy!(Timeout applies_to Listener, Client);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+    use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
     fn conf(conf: &str) -> String {
         format!(
@@ -122,7 +122,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
 
     #[test]
     fn empty_partial_and_complete_confs_are_valid() {
-        for good in [
+        for valid in [
             "conf: {}",
             "conf: {connectTimeout: 3s}",
             "conf: {http: {streamIdleTimeout: 30m}}",
@@ -132,14 +132,14 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
             "conf: {connectTimeout: 1ms, tcp: {idleTimeout: 1h}, http: {requestTimeout: 15s, idleTimeout: 1h, \
              streamIdleTimeout: 0s, maxStreamDuration: 0s}, grpc: {streamIdleTimeout: 1m, maxStreamDuration: 1m}}",
         ] {
-            assert!(kuma(&conf(good)).is_empty(), "{good}");
-            assert!(strict(&conf(good)).is_empty(), "{good}");
+            assert!(kuma_violations(&conf(valid)).is_empty(), "{valid}");
+            assert!(strict_violations(&conf(valid)).is_empty(), "{valid}");
         }
     }
 
     #[test]
     fn section_requires_at_least_one_timeout() {
-        assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
+        assert_eq!(kuma_violations(&conf("")), ["conf: cannot be empty"]);
         assert_eq!(
             kuma_fields(&conf("conf: {tcp: {}, http: {}, grpc: {}}")),
             ["conf.tcp.idleTimeout", "conf.http", "conf.grpc"]
@@ -151,7 +151,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
         let yaml = conf(
             "conf: {connectTimeout: 0s, tcp: {idleTimeout: -1s}, http: {requestTimeout: 500us, idleTimeout: -1ns}}",
         );
-        assert!(kuma(&yaml).is_empty());
+        assert!(kuma_violations(&yaml).is_empty());
         assert_eq!(
             strict_fields(&yaml),
             [

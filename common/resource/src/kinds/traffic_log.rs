@@ -34,19 +34,19 @@ connection_policy!(TrafficLog applies_to Gateway, Client);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::test_util::kuma;
+    use crate::kinds::test_util::kuma_violations;
 
     #[test]
     fn destinations_allow_only_service_tag() {
         let log = |selectors: &str| format!("type: TrafficLog\nname: l\n{selectors}");
         assert!(
-            kuma(&log(
+            kuma_violations(&log(
                 "sources: [{match: {kuma.io/service: a, v: '1'}}]\ndestinations: [{match: {kuma.io/service: '*'}}]"
             ))
             .is_empty()
         );
         assert_eq!(
-            kuma(&log(
+            kuma_violations(&log(
                 "sources: [{match: {v: '1'}}]\ndestinations: [{match: {kuma.io/service: a, v: '1'}}, {}]"
             )),
             [

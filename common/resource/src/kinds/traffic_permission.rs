@@ -34,20 +34,20 @@ connection_policy!(TrafficPermission applies_to Sidecar, External);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::test_util::{kuma, strict};
+    use crate::kinds::test_util::{kuma_violations, strict_violations};
 
     #[test]
     fn any_tags_are_allowed_on_both_sides() {
         let yaml = "type: TrafficPermission\nname: p
 sources: [{match: {version: '1'}}]
 destinations: [{match: {kuma.io/service: a, version: '*'}}]";
-        assert!(kuma(yaml).is_empty() && strict(yaml).is_empty());
+        assert!(kuma_violations(yaml).is_empty() && strict_violations(yaml).is_empty());
     }
 
     #[test]
     fn sources_and_destinations_are_required() {
         assert_eq!(
-            kuma("type: TrafficPermission\nname: p\nsources: [{}]"),
+            kuma_violations("type: TrafficPermission\nname: p\nsources: [{}]"),
             [
                 "sources[0].match: must have at least one tag",
                 "destinations: must have at least one element",

@@ -38,15 +38,16 @@ proxy_policy!(TrafficTrace applies_to Gateway, Sidecar);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::test_util::kuma;
+    use crate::kinds::test_util::kuma_violations;
 
     #[test]
     fn selector_is_required_and_may_use_any_tags() {
         assert!(
-            kuma("type: TrafficTrace\nname: t\nselectors: [{match: {version: '1'}}]").is_empty()
+            kuma_violations("type: TrafficTrace\nname: t\nselectors: [{match: {version: '1'}}]")
+                .is_empty()
         );
         assert_eq!(
-            kuma("type: TrafficTrace\nname: t\nconf: {backend: b}"),
+            kuma_violations("type: TrafficTrace\nname: t\nconf: {backend: b}"),
             ["selectors: must have at least one element"]
         );
     }

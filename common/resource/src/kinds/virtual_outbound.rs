@@ -91,7 +91,7 @@ impl VirtualOutbound {
         let parameters = conf.parameters.iter();
         let tags = parameters.filter_map(|parameter| {
             let value = values.get(parameter.name.to_ascii_lowercase().as_str())?;
-            Some((key(parameter).clone(), (*value).to_owned()))
+            Some((tag_key(parameter).clone(), (*value).to_owned()))
         });
         let (_, generated) = Self::generate_hostname(spec, &tags.collect())?;
         generated
@@ -105,9 +105,9 @@ fn render_hostname(conf: &Conf, tags: &Tags) -> Result<GeneratedHostname, Hostna
     let value = |name: &str| {
         let mut parameters = conf.parameters.iter();
         let parameter = parameters.find(|parameter| parameter.name == name)?;
-        let value = tags.get(key(parameter));
+        let value = tags.get(tag_key(parameter));
         if value.is_none() {
-            missing.set(Some(key(parameter)));
+            missing.set(Some(tag_key(parameter)));
         }
         value.map(String::as_str)
     };
@@ -122,7 +122,7 @@ fn render_hostname(conf: &Conf, tags: &Tags) -> Result<GeneratedHostname, Hostna
     let host = render(&conf.host)?;
     let port = render(&conf.port)?;
     let number = port.parse().ok().filter(|port| *port > 0);
-    let keys = conf.parameters.iter().map(key);
+    let keys = conf.parameters.iter().map(tag_key);
     let tags = keys.filter_map(|key| tags.get_key_value(key));
     let tags = tags.map(|(key, value)| (key.clone(), value.clone()));
     Ok(GeneratedHostname {
@@ -133,7 +133,7 @@ fn render_hostname(conf: &Conf, tags: &Tags) -> Result<GeneratedHostname, Hostna
 }
 
 /// Returns the tag that supplies a parameter's value.
-fn key(parameter: &TemplateParameter) -> &String {
+fn tag_key(parameter: &TemplateParameter) -> &String {
     if parameter.tag_key.is_empty() {
         &parameter.name
     } else {

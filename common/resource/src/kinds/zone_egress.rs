@@ -4,7 +4,7 @@ use torii_proto::kuma::mesh::v1alpha1::ZoneEgress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::validation::{check_admin_port, check_optional_address, port, require_address};
+use crate::validation::{check_admin_port, check_optional_address, check_port, require_address};
 use crate::violation::Violations;
 
 /// The `ZoneEgress` kind.
@@ -39,7 +39,7 @@ impl Kind for ZoneEgress {
             &mut violations,
         );
         check_optional_address("networking.address", &networking.address, &mut violations);
-        port("networking.port", networking.port, &mut violations);
+        check_port("networking.port", networking.port, &mut violations);
         violations
     }
 

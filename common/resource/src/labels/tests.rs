@@ -118,18 +118,18 @@ fn label_syntax_follows_kubernetes() {
         .is_empty()
     );
     let too_long = "a".repeat(64);
-    for bad in ["", "-a", "a-", "a b", "/a", "A.b/c", "a/b/c", &too_long] {
+    for invalid in ["", "-a", "a-", "a b", "/a", "A.b/c", "a/b/c", &too_long] {
         assert_eq!(
-            invalid_fields([(bad, "x")], &Mode::Global).len(),
+            invalid_fields([(invalid, "x")], &Mode::Global).len(),
             1,
-            "{bad}"
+            "{invalid}"
         );
     }
-    for bad in ["-a", "a b", "ä", &too_long] {
+    for invalid in ["-a", "a b", "ä", &too_long] {
         assert_eq!(
-            invalid_fields([("a", bad)], &Mode::Global),
+            invalid_fields([("a", invalid)], &Mode::Global),
             ["labels[\"a\"]"],
-            "{bad}"
+            "{invalid}"
         );
     }
     assert!(invalid_fields([("kuma.io/display-name", &too_long)], &Mode::Global).is_empty());

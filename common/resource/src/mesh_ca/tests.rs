@@ -27,7 +27,10 @@ fn fields(result: Result<CaBackend, Violations>) -> Vec<String> {
 fn builtin_ca_uses_kuma_names_and_defaults() {
     let ca = parse_backend("m", 0, &backend("type: builtin")).unwrap();
     let builtin = ca.builtin.unwrap();
-    assert_eq!((builtin.bits, builtin.validity), (2048, DEFAULT_VALIDITY));
+    assert_eq!(
+        (builtin.bits, builtin.validity),
+        (2048, DEFAULT_CA_VALIDITY)
+    );
     assert_eq!(
         ca.certificate.to_string(),
         "Secret m/m.ca-builtin-cert-ca-1"
@@ -36,7 +39,7 @@ fn builtin_ca_uses_kuma_names_and_defaults() {
     let custom = backend("type: builtin, conf: {caCert: {RSAbits: 4096, expiration: 2y}}");
     let builtin = parse_backend("m", 0, &custom).unwrap().builtin.unwrap();
     assert_eq!((builtin.bits, builtin.validity), (4096, YEAR * 2));
-    assert_eq!(secrets("m", &custom).len(), 2);
+    assert_eq!(referenced_secrets("m", &custom).len(), 2);
 }
 
 #[test]
@@ -52,7 +55,7 @@ fn provided_ca_uses_secrets_or_inline_data() {
     assert_eq!(ca.key, CaDataSource::Inline(b"key".to_vec()));
     assert!(!format!("{ca:?}").contains("107"), "{ca:?}");
     let text = backend("type: provided, conf: {cert: {inlineString: abc}, key: {secret: k}}");
-    let keys: Vec<_> = secrets("m", &text)
+    let keys: Vec<_> = referenced_secrets("m", &text)
         .iter()
         .map(ToString::to_string)
         .collect();
@@ -128,8 +131,8 @@ fn only_enabled_backend_is_returned() {
     let backends = "backends: [{name: ca-1, type: builtin}]";
     assert!(enabled_backend(&spec("")).is_none());
     assert!(enabled_backend(&spec(&format!("mtls: {{{backends}}}"))).is_none());
-    let on = spec(&format!("mtls: {{enabledBackend: ca-1, {backends}}}"));
-    assert_eq!(enabled_backend(&on).unwrap().name, "ca-1");
+    let enabled = spec(&format!("mtls: {{enabledBackend: ca-1, {backends}}}"));
+    assert_eq!(enabled_backend(&enabled).unwrap().name, "ca-1");
 }
 
 #[test]
@@ -141,12 +144,16 @@ fn certificate_lifetime_defaults_to_one_day() {
     };
     assert_eq!(
         certificate_lifetime(&backend("type: builtin")),
-        DEFAULT_LIFETIME
+        DEFAULT_PROXY_CERT_LIFETIME
     );
     assert_eq!(lifetime("90s"), Duration::from_secs(90));
     assert_eq!(lifetime("2w"), Duration::from_secs(14 * 24 * 3600));
     for unusable in ["", "0", "1h30m", "101y", "99999999999999999999y"] {
-        assert_eq!(lifetime(unusable), DEFAULT_LIFETIME, "{unusable}");
+        assert_eq!(
+            lifetime(unusable),
+            DEFAULT_PROXY_CERT_LIFETIME,
+            "{unusable}"
+        );
     }
 }
 
@@ -157,10 +164,10 @@ fn admission_rejects_invalid_ca_unless_validation_is_skipped() {
         let documents = universal::parse(&yaml, "test.yaml").unwrap();
         admit(&documents[0].resource, None, &Mode::Global)
     };
-    let bad = "backends: [{name: ca-1, type: provided, dpCert: {rotation: {expiration: '0'}}}]";
-    let violations = admit_mesh(&format!("mtls: {{{bad}}}")).unwrap_err();
+    let invalid = "backends: [{name: ca-1, type: provided, dpCert: {rotation: {expiration: '0'}}}]";
+    let violations = admit_mesh(&format!("mtls: {{{invalid}}}")).unwrap_err();
     assert_eq!(violations.iter().count(), 3, "{violations}");
     let overflowing = "backends: [{name: ca-1, type: builtin, dpCert: {rotation: {expiration: 99999999999999999999y}}}]";
     assert!(admit_mesh(&format!("mtls: {{{overflowing}}}")).is_err());
-    assert!(admit_mesh(&format!("mtls: {{skipValidation: true, {bad}}}")).is_ok());
+    assert!(admit_mesh(&format!("mtls: {{skipValidation: true, {invalid}}}")).is_ok());
 }

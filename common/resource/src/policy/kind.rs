@@ -59,12 +59,14 @@ pub trait ProxyPolicy: PolicyKind {
     fn selectors(spec: &Self::Spec) -> &[Selector];
 }
 
-/// `connection_policy!(Timeout applies_to Listener, Client)`: makes a [`ConnectionPolicy`] of a kind whose spec has both
-/// lists as fields, as all of Kuma's have.
+/// Implements [`ConnectionPolicy`] for a kind whose spec has `sources` and `destinations` fields,
+/// as all of Kuma's connection policies do.
+///
+/// Example: `connection_policy!(Timeout applies_to Listener, Client)`.
 macro_rules! connection_policy {
-    ($kind:ident applies_to $($side:ident),+) => {
+    ($kind:ident applies_to $($point:ident),+) => {
         impl $crate::policy::PolicyKind for $kind {
-            const ATTACHMENT_POINTS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
+            const ATTACHMENT_POINTS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$point),+];
 
             fn selects(
                 spec: &Self::Spec,
@@ -87,11 +89,13 @@ macro_rules! connection_policy {
 }
 pub(crate) use connection_policy;
 
-/// `proxy_policy!(TrafficTrace applies_to Gateway, Sidecar)`: makes a [`ProxyPolicy`] of a kind whose spec has `selectors`.
+/// Implements [`ProxyPolicy`] for a kind whose spec has a `selectors` field.
+///
+/// Example: `proxy_policy!(TrafficTrace applies_to Gateway, Sidecar)`.
 macro_rules! proxy_policy {
-    ($kind:ident applies_to $($side:ident),+) => {
+    ($kind:ident applies_to $($point:ident),+) => {
         impl $crate::policy::PolicyKind for $kind {
-            const ATTACHMENT_POINTS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
+            const ATTACHMENT_POINTS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$point),+];
 
             fn selects(
                 spec: &Self::Spec,

@@ -12,15 +12,15 @@ const ASCII_CLASSES: [&str; 14] = [
 
 /// Returns the rewritten pattern.
 pub(super) fn rewrite(pattern: &str) -> Result<String, String> {
-    let mut reader = Reader {
+    let mut rewriter = Rewriter {
         chars: pattern.chars().peekable(),
     };
     let mut out = String::with_capacity(pattern.len() + 8);
-    while let Some(c) = reader.chars.next() {
+    while let Some(c) = rewriter.chars.next() {
         match c {
-            '\\' => reader.escape(&mut out)?,
-            '[' => reader.class(&mut out)?,
-            '{' => match reader.repetition() {
+            '\\' => rewriter.rewrite_escape(&mut out)?,
+            '[' => rewriter.rewrite_class(&mut out)?,
+            '{' => match rewriter.parse_repetition() {
                 Some(repetition) => out.push_str(&repetition),
                 None => out.push_str("\\{"),
             },
@@ -32,7 +32,7 @@ pub(super) fn rewrite(pattern: &str) -> Result<String, String> {
     Ok(out)
 }
 
-struct Reader<'a> {
+struct Rewriter<'a> {
     chars: Peekable<Chars<'a>>,
 }
 
@@ -44,13 +44,13 @@ enum Escape {
     Other(String),
 }
 
-impl Reader<'_> {
+impl Rewriter<'_> {
     /// Parses an escape outside a class. The backslash is already consumed.
-    fn escape(&mut self, out: &mut String) -> Result<(), String> {
+    fn rewrite_escape(&mut self, out: &mut String) -> Result<(), String> {
         match self.chars.peek() {
             Some('Q') => {
                 self.chars.next();
-                self.quoted(out);
+                self.rewrite_quoted(out);
                 return Ok(());
             }
             Some('C') => {
@@ -60,7 +60,7 @@ impl Reader<'_> {
             }
             _ => {}
         }
-        match self.escaped()? {
+        match self.parse_escape()? {
             Escape::Char(c) => push_literal(out, c),
             Escape::Other(text) => out.push_str(&text),
         }
@@ -68,7 +68,7 @@ impl Reader<'_> {
     }
 
     /// Parses literal text from `\Q` up to `\E` or the end.
-    fn quoted(&mut self, out: &mut String) {
+    fn rewrite_quoted(&mut self, out: &mut String) {
         while let Some(c) = self.chars.next() {
             if c == '\\' && self.chars.peek() == Some(&'E') {
                 self.chars.next();
@@ -79,13 +79,13 @@ impl Reader<'_> {
     }
 
     /// Parses the character or class of an escape. The backslash is already consumed.
-    fn escaped(&mut self) -> Result<Escape, String> {
+    fn parse_escape(&mut self) -> Result<Escape, String> {
         let Some(c) = self.chars.next() else {
             return Err("trailing backslash".to_owned());
         };
         match c {
-            '0'..='7' => self.octal(c).map(Escape::Char),
-            'x' => self.hex().map(Escape::Char),
+            '0'..='7' => self.parse_octal(c).map(Escape::Char),
+            'x' => self.parse_hex().map(Escape::Char),
             'a' => Ok(Escape::Char('\u{7}')),
             'f' => Ok(Escape::Char('\u{c}')),
             'n' => Ok(Escape::Char('\n')),
@@ -95,7 +95,7 @@ impl Reader<'_> {
             'd' | 'D' | 's' | 'S' | 'w' | 'W' | 'A' | 'z' | 'b' | 'B' => {
                 Ok(Escape::Other(format!("\\{c}")))
             }
-            'p' | 'P' => self.unicode(c).map(Escape::Other),
+            'p' | 'P' => self.parse_unicode_class(c).map(Escape::Other),
             c if c.is_ascii() && !c.is_ascii_alphanumeric() => Ok(Escape::Char(c)),
             '8' | '9' => Err(format!("backreferences such as \\{c} are not supported")),
             c => Err(format!("unsupported escape \\{c}")),
@@ -103,7 +103,7 @@ impl Reader<'_> {
     }
 
     /// Parses up to three octal digits. A single nonzero digit would be a backreference.
-    fn octal(&mut self, first: char) -> Result<char, String> {
+    fn parse_octal(&mut self, first: char) -> Result<char, String> {
         let mut value = first.to_digit(8).unwrap_or_default();
         let mut digits = 1;
         while digits < 3
@@ -123,8 +123,8 @@ impl Reader<'_> {
         })
     }
 
-    /// `\xFF` or `\x{FF}`.
-    fn hex(&mut self) -> Result<char, String> {
+    /// Parses the digits of `\xFF` or `\x{FF}`.
+    fn parse_hex(&mut self) -> Result<char, String> {
         const INVALID_HEX: &str =
             "\\x requires two hex digits or {...} up to FF, because Envoy matches bytes";
         let mut digits = String::new();
@@ -151,8 +151,8 @@ impl Reader<'_> {
             .ok_or_else(|| INVALID_HEX.to_owned())
     }
 
-    /// `\pL`, `\p{Greek}`, `\p{^Greek}`.
-    fn unicode(&mut self, kind: char) -> Result<String, String> {
+    /// Parses the name in `\pL`, `\p{Greek}` or `\p{^Greek}`. `kind` is the `p` or `P`.
+    fn parse_unicode_class(&mut self, kind: char) -> Result<String, String> {
         let mut name = String::new();
         match self.chars.next() {
             Some('{') => loop {
@@ -175,7 +175,7 @@ impl Reader<'_> {
 
     /// Parses `{n}`, `{n,}` or `{n,m}` after the opening brace. RE2 treats anything else as literal
     /// text.
-    fn repetition(&mut self) -> Option<String> {
+    fn parse_repetition(&mut self) -> Option<String> {
         let mut ahead = self.chars.clone();
         let mut inside = String::new();
         loop {
@@ -186,10 +186,10 @@ impl Reader<'_> {
             }
         }
         let (min, max) = inside.split_once(',').unwrap_or((&inside, ""));
-        let number = |text: &str| {
+        let is_number = |text: &str| {
             !text.is_empty() && text.len() < 8 && (text == "0" || !text.starts_with('0'))
         };
-        let valid = number(min) && (max.is_empty() || number(max)) && !max.contains(',');
+        let valid = is_number(min) && (max.is_empty() || is_number(max)) && !max.contains(',');
         valid.then(|| {
             self.chars = ahead;
             format!("{{{inside}}}")
@@ -197,7 +197,7 @@ impl Reader<'_> {
     }
 
     /// Parses a class after its `[`.
-    fn class(&mut self, out: &mut String) -> Result<(), String> {
+    fn rewrite_class(&mut self, out: &mut String) -> Result<(), String> {
         out.push('[');
         if self.chars.peek() == Some(&'^') {
             self.chars.next();
@@ -210,8 +210,8 @@ impl Reader<'_> {
             };
             match c {
                 ']' if !first => break,
-                '[' if self.chars.peek() == Some(&':') => self.ascii_class(out)?,
-                c => self.member(c, out)?,
+                '[' if self.chars.peek() == Some(&':') => self.rewrite_ascii_class(out)?,
+                c => self.rewrite_class_member(c, out)?,
             }
             first = false;
         }
@@ -220,10 +220,10 @@ impl Reader<'_> {
     }
 
     /// Parses `[:alpha:]` after its `[`. Without a closing `:]`, the bracket is a literal.
-    fn ascii_class(&mut self, out: &mut String) -> Result<(), String> {
+    fn rewrite_ascii_class(&mut self, out: &mut String) -> Result<(), String> {
         let rest: String = self.chars.clone().skip(1).collect();
         let Some((name, _)) = rest.split_once(":]") else {
-            return self.member('[', out);
+            return self.rewrite_class_member('[', out);
         };
         if !ASCII_CLASSES.contains(&name.strip_prefix('^').unwrap_or(name)) {
             return Err(format!("unknown character class [:{name}:]"));
@@ -236,9 +236,9 @@ impl Reader<'_> {
     }
 
     /// Parses a character, escape or range in a class. `first` is already consumed.
-    fn member(&mut self, first: char, out: &mut String) -> Result<(), String> {
+    fn rewrite_class_member(&mut self, first: char, out: &mut String) -> Result<(), String> {
         let low = match first {
-            '\\' => match self.escaped()? {
+            '\\' => match self.parse_escape()? {
                 Escape::Char(c) => c,
                 Escape::Other(text) if text.starts_with("\\A") || text.starts_with("\\z") => {
                     return Err(format!("{text} is not allowed in a character class"));
@@ -261,7 +261,7 @@ impl Reader<'_> {
         }
         self.chars = ahead;
         let high = match self.chars.next() {
-            Some('\\') => match self.escaped()? {
+            Some('\\') => match self.parse_escape()? {
                 Escape::Char(c) => c,
                 Escape::Other(text) => return Err(format!("a range cannot end with {text}")),
             },

@@ -5,16 +5,19 @@ use super::check;
 
 #[test]
 fn valid_re2_patterns_are_accepted() {
-    for good in include_str!("accepted.txt").lines() {
-        assert_eq!(check(good), Ok(()), "{good}");
+    for pattern in include_str!("accepted.txt").lines() {
+        assert_eq!(check(pattern), Ok(()), "{pattern}");
     }
     assert_eq!(check(""), Ok(()));
 }
 
 #[test]
 fn invalid_re2_patterns_are_rejected_with_reason() {
-    for bad in include_str!("rejected.txt").lines() {
-        assert!(check(bad).is_err_and(|reason| !reason.is_empty()), "{bad}");
+    for pattern in include_str!("rejected.txt").lines() {
+        assert!(
+            check(pattern).is_err_and(|reason| !reason.is_empty()),
+            "{pattern}"
+        );
     }
 }
 

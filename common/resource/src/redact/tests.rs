@@ -95,7 +95,7 @@ fn private_keys_are_masked_in_every_field_of_every_kind() {
             };
             let mut document = universal::to_json(&resource).unwrap();
             let found = mask_document(&mut document);
-            assert!(!found.private.is_empty());
+            assert!(!found.newly_masked.is_empty());
             let text = document.to_string();
             for secret in [PEM, opaque] {
                 let quoted = Value::from(secret).to_string();
@@ -134,10 +134,10 @@ fn certificates_are_kept_and_masked_keys_are_reported() {
         "conf.certificates[2].inline",
         "newer.insecureInline.value",
     ];
-    assert_eq!(found.private, paths);
+    assert_eq!(found.newly_masked, paths);
     let again = mask_document(&mut document);
     assert_eq!(
-        (again.private, again.masks),
+        (again.newly_masked, again.already_masked),
         (Vec::new(), paths.map(str::to_owned).to_vec())
     );
 }
@@ -166,7 +166,7 @@ tls_certificate:
     }});
     let found = mask_document(&mut document);
     assert_eq!(
-        found.private,
+        found.newly_masked,
         [
             "conf.resources[0].resource",
             "conf.modifications[1].cluster.value",
@@ -174,12 +174,12 @@ tls_certificate:
         ]
     );
     let conf = &document["conf"];
-    let shown = conf["resources"][0]["resource"].as_str().unwrap();
+    let redacted = conf["resources"][0]["resource"].as_str().unwrap();
     assert!(
-        shown.contains("/etc/site.pem") && shown.contains(MASK_BASE64),
-        "{shown}"
+        redacted.contains("/etc/site.pem") && redacted.contains(MASK_BASE64),
+        "{redacted}"
     );
-    assert!(!shown.contains("c2VjcmV0"), "{shown}");
+    assert!(!redacted.contains("c2VjcmV0"), "{redacted}");
     assert_eq!(conf["modifications"][0]["cluster"]["value"], plain);
     let socket = conf["modifications"][1]["cluster"]["value"]
         .as_str()

@@ -9,10 +9,10 @@ use crate::name::is_subdomain;
 use crate::violation::Violations;
 
 /// Maximum hostname length that Kuma 2.13 accepts.
-const MAX_HOSTNAME: usize = 253;
+const MAX_HOSTNAME_BYTES: usize = 253;
 /// Maximum length of a DNS name, excluding dots.
-const MAX_DNS_NAME: usize = 255;
-const MAX_LABEL: usize = 63;
+const MAX_DNS_NAME_BYTES: usize = 255;
+const MAX_LABEL_BYTES: usize = 63;
 
 /// Returns the reason if `text` is not `*`, a wildcard domain or a domain. Requires lowercase,
 /// because Envoy compares domains case-insensitively and rejects duplicates (gateway-xds §11.2).
@@ -33,7 +33,8 @@ pub(crate) fn hostname_error(text: &str) -> Option<String> {
         };
         return Some(reason.to_owned());
     }
-    (text.len() > MAX_HOSTNAME).then(|| format!("must be at most {MAX_HOSTNAME} characters"))
+    (text.len() > MAX_HOSTNAME_BYTES)
+        .then(|| format!("must be at most {MAX_HOSTNAME_BYTES} characters"))
 }
 
 /// Returns the reason if `text` is not a valid proxy address.
@@ -112,7 +113,7 @@ pub(crate) fn check_admin_port(
     port: u32,
     violations: &mut Violations,
 ) {
-    if admin.is_some_and(|admin| admin.port == port) && is_local(address) {
+    if admin.is_some_and(|admin| admin.port == port) && overlaps_admin_address(address) {
         violations.add(
             "networking.admin.port",
             "must differ from networking.port, because both listen on the same address",
@@ -127,7 +128,7 @@ pub(crate) fn is_ip(text: &str) -> bool {
 
 /// Returns whether `text` is 127.0.0.1 or an unspecified address in any notation. Those overlap
 /// with the admin listener.
-pub(crate) fn is_local(text: &str) -> bool {
+pub(crate) fn overlaps_admin_address(text: &str) -> bool {
     let ip = text.parse::<IpAddr>().map(|ip| ip.to_canonical());
     ip.is_ok_and(|ip| ip.is_unspecified() || ip == IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
@@ -156,10 +157,10 @@ fn is_dns_name(text: &str) -> bool {
     let body = text.strip_suffix(['.', '_']).unwrap_or(text);
     let length = text.bytes().filter(|b| *b != b'.').count();
     !body.is_empty()
-        && length <= MAX_DNS_NAME
+        && length <= MAX_DNS_NAME_BYTES
         && body.split('.').all(|label| {
             let bytes = label.as_bytes();
-            label.len() <= MAX_LABEL
+            label.len() <= MAX_LABEL_BYTES
                 && bytes
                     .first()
                     .is_some_and(|b| b.is_ascii_alphanumeric() || *b == b'_')
@@ -171,7 +172,9 @@ fn is_dns_name(text: &str) -> bool {
 
 /// Applies Kuma's `dns_name` rule, and also requires lowercase and at most 255 bytes.
 pub(crate) fn is_lower_dns_name(text: &str) -> bool {
-    text.len() <= MAX_DNS_NAME && is_dns_name(text) && !text.bytes().any(|b| b.is_ascii_uppercase())
+    text.len() <= MAX_DNS_NAME_BYTES
+        && is_dns_name(text)
+        && !text.bytes().any(|b| b.is_ascii_uppercase())
 }
 
 /// Returns whether `text` is an absolute path or URL, like Go's `url.ParseRequestURI`.
@@ -179,7 +182,7 @@ pub(crate) fn is_url_path(text: &str) -> bool {
     !text.bytes().any(|b| b.is_ascii_control() || b == b' ')
         && (text.starts_with('/')
             || scheme_and_rest(text).is_some_and(|(_, rest)| !rest.is_empty()))
-        && valid_escapes(text)
+        && has_valid_escapes(text)
 }
 
 /// Returns whether `text` is `HOST:PORT` with both parts non-empty. IPv6 addresses need brackets.
@@ -200,7 +203,7 @@ pub(crate) fn url_with_port_error(text: &str) -> Option<&'static str> {
     let has_port = host
         .rsplit_once(':')
         .is_some_and(|(_, port)| !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()));
-    if text.bytes().any(|b| b.is_ascii_control() || b == b' ') || !valid_escapes(text) {
+    if text.bytes().any(|b| b.is_ascii_control() || b == b' ') || !has_valid_escapes(text) {
         Some("invalid URL")
     } else if has_port {
         None
@@ -220,7 +223,7 @@ fn scheme_and_rest(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns whether every `%` is followed by two hex digits.
-fn valid_escapes(text: &str) -> bool {
+fn has_valid_escapes(text: &str) -> bool {
     text.split('%')
         .skip(1)
         .all(|rest| rest.len() >= 2 && rest.bytes().take(2).all(|b| b.is_ascii_hexdigit()))
@@ -232,7 +235,7 @@ mod tests {
 
     #[test]
     fn hostname_must_be_wildcard_or_lowercase_domain() {
-        for good in [
+        for valid in [
             "*",
             "*.example.com",
             "example.com",
@@ -240,22 +243,22 @@ mod tests {
             "10.0.0.1",
             "a-b.c1",
         ] {
-            assert_eq!(hostname_error(good), None, "{good}");
+            assert_eq!(hostname_error(valid), None, "{valid}");
         }
-        for bad in ["*foo.com", "*.", "**", "*.*.com"] {
+        for invalid in ["*foo.com", "*.", "**", "*.*.com"] {
             assert_eq!(
-                hostname_error(bad).as_deref(),
+                hostname_error(invalid).as_deref(),
                 Some("invalid wildcard domain"),
-                "{bad}"
+                "{invalid}"
             );
         }
-        for bad in [
+        for invalid in [
             "FOO.com", "a_b", "foo.com.", "foo:80", "::1", "a.*.com", "-a", "",
         ] {
             assert_eq!(
-                hostname_error(bad).as_deref(),
+                hostname_error(invalid).as_deref(),
                 Some("invalid hostname"),
-                "{bad}"
+                "{invalid}"
             );
         }
         assert!(hostname_error(&["abcdefg"; 40].join(".")).is_some());
@@ -263,10 +266,10 @@ mod tests {
 
     #[test]
     fn address_must_be_ip_or_dns_name() {
-        for good in ["10.0.0.1", "fd00::1", "web.example.com", "A_b.c", "host."] {
-            assert_eq!(address_error(good), None, "{good}");
+        for valid in ["10.0.0.1", "fd00::1", "web.example.com", "A_b.c", "host."] {
+            assert_eq!(address_error(valid), None, "{valid}");
         }
-        for bad in [
+        for invalid in [
             "",
             "0.0.0.0",
             "::",
@@ -277,17 +280,17 @@ mod tests {
             "http://x",
             "-a",
         ] {
-            assert!(address_error(bad).is_some(), "{bad}");
+            assert!(address_error(invalid).is_some(), "{invalid}");
         }
     }
 
     #[test]
     fn host_port_requires_both_parts() {
-        for good in ["a:1", "[::1]:80", "10.0.0.1:5000"] {
-            assert!(is_host_port(good), "{good}");
+        for valid in ["a:1", "[::1]:80", "10.0.0.1:5000"] {
+            assert!(is_host_port(valid), "{valid}");
         }
-        for bad in ["a", ":1", "a:", "::1:80", "[]:1"] {
-            assert!(!is_host_port(bad), "{bad}");
+        for invalid in ["a", ":1", "a:", "::1:80", "[]:1"] {
+            assert!(!is_host_port(invalid), "{invalid}");
         }
     }
 

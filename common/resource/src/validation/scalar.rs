@@ -15,7 +15,7 @@ pub(crate) fn port_in_range(port: u32) -> bool {
 }
 
 /// Adds a violation if the port is out of range.
-pub(crate) fn port(path: impl Into<String>, port: u32, violations: &mut Violations) {
+pub(crate) fn check_port(path: impl Into<String>, port: u32, violations: &mut Violations) {
     if !port_in_range(port) {
         violations.add(path, PORT_RANGE);
     }
@@ -23,7 +23,7 @@ pub(crate) fn port(path: impl Into<String>, port: u32, violations: &mut Violatio
 
 /// Parses `0`, or a number with one of the units y, w, d, h, m, s, ms. A year has 365 days. Returns
 /// `None` if the text is malformed or overflows.
-pub(crate) fn simple_duration(text: &str) -> Option<time::Duration> {
+pub(crate) fn parse_simple_duration(text: &str) -> Option<time::Duration> {
     const DAY: u64 = 24 * 3600;
     if text == "0" {
         return Some(time::Duration::ZERO);
@@ -42,7 +42,8 @@ pub(crate) fn simple_duration(text: &str) -> Option<time::Duration> {
     number.checked_mul(seconds).map(time::Duration::from_secs)
 }
 
-/// Returns whether `text` has the syntax of a [`simple_duration`], even if it overflows.
+/// Returns whether `text` has the syntax that [`parse_simple_duration`] accepts, even if it
+/// overflows.
 pub(crate) fn is_simple_duration(text: &str) -> bool {
     text == "0" || split_simple(text).is_some()
 }
@@ -55,7 +56,7 @@ fn split_simple(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Rejects a duration that is zero or out of range. As in Kuma, a negative one is accepted.
-pub(crate) fn positive_duration(
+pub(crate) fn check_positive_duration(
     path: impl Into<String>,
     duration: Option<&Duration>,
     violations: &mut Violations,
@@ -70,7 +71,7 @@ pub(crate) fn positive_duration(
 }
 
 /// Rejects a duration that is missing, zero or out of range.
-pub(crate) fn required_duration(
+pub(crate) fn check_required_duration(
     path: impl Into<String>,
     duration: Option<&Duration>,
     violations: &mut Violations,
@@ -78,7 +79,7 @@ pub(crate) fn required_duration(
     if duration.is_none() {
         violations.add(path, CANNOT_BE_EMPTY);
     } else {
-        positive_duration(path, duration, violations);
+        check_positive_duration(path, duration, violations);
     }
 }
 
@@ -89,7 +90,7 @@ pub(crate) fn is_zero(duration: &Duration) -> bool {
 
 /// Rejects a duration that is negative, longer than Envoy's maximum of 292 years, or shorter than
 /// `min_ms` milliseconds. Envoy truncates to milliseconds, so anything below 1 ms becomes zero.
-pub(crate) fn envoy_duration(
+pub(crate) fn check_envoy_duration(
     path: impl Into<String>,
     duration: Option<&Duration>,
     min_ms: u32,
@@ -111,7 +112,11 @@ pub(crate) fn envoy_duration(
 }
 
 /// Rejects a percentage that is missing or out of range.
-pub(crate) fn percentage(path: impl Into<String>, value: Option<f64>, violations: &mut Violations) {
+pub(crate) fn check_percentage(
+    path: impl Into<String>,
+    value: Option<f64>,
+    violations: &mut Violations,
+) {
     match value {
         None => violations.add(path, CANNOT_BE_EMPTY),
         Some(value) if !(0.0..=100.0).contains(&value) => {
@@ -122,7 +127,7 @@ pub(crate) fn percentage(path: impl Into<String>, value: Option<f64>, violations
 }
 
 /// Rejects a header that Envoy cannot add (gateway-xds §11.2). Another rule reports empty names.
-pub(crate) fn envoy_header(
+pub(crate) fn check_envoy_header(
     name_field: impl Into<String>,
     name: &str,
     value_field: impl Into<String>,

@@ -9,28 +9,28 @@ use crate::violation::Violations;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TagRules<'a> {
     /// Whether the map is a selector, whose values may be `*` or contain slashes.
-    pub(crate) selector: bool,
+    pub(crate) is_selector: bool,
     /// The map must not be empty.
-    pub(crate) at_least_one: bool,
+    pub(crate) require_non_empty: bool,
     /// `kuma.io/service` is required.
-    pub(crate) service: bool,
+    pub(crate) require_service: bool,
     /// Keys that are not allowed.
-    pub(crate) reserved: &'a [&'a str],
+    pub(crate) reserved_keys: &'a [&'a str],
     /// Only `kuma.io/service` is allowed.
     pub(crate) only_service: bool,
     /// Allowed values of `kuma.io/protocol`. If empty, the tag is not checked.
-    pub(crate) protocols: &'a [&'a str],
+    pub(crate) allowed_protocols: &'a [&'a str],
 }
 
 impl TagRules<'static> {
     /// A selector that requires a service. Also used for backend destinations.
     pub(crate) const SERVICE_SELECTOR: Self = Self {
-        selector: true,
-        at_least_one: true,
-        service: true,
-        reserved: &[],
+        is_selector: true,
+        require_non_empty: true,
+        require_service: true,
+        reserved_keys: &[],
         only_service: false,
-        protocols: &[],
+        allowed_protocols: &[],
     };
     /// A selector with only the service tag.
     pub(crate) const ONLY_SERVICE: Self = Self {
@@ -39,12 +39,12 @@ impl TagRules<'static> {
     };
     /// A selector with any tags.
     pub(crate) const SELECTOR: Self = Self {
-        service: false,
+        require_service: false,
         ..Self::SERVICE_SELECTOR
     };
     /// The tags of a proxy.
     pub(crate) const SERVICE_TAGS: Self = Self {
-        selector: false,
+        is_selector: false,
         ..Self::SERVICE_SELECTOR
     };
 }
@@ -56,7 +56,7 @@ pub(crate) fn check_tags(
     rules: TagRules<'_>,
     violations: &mut Violations,
 ) {
-    if rules.at_least_one && tags.is_empty() {
+    if rules.require_non_empty && tags.is_empty() {
         violations.add(path, "must have at least one tag");
     }
     check_map(path, tags, rules, violations);
@@ -70,7 +70,7 @@ pub(crate) fn check_tags(
                 "tag name must consist of alphanumeric characters, dots, dashes, slashes, colons and underscores",
             );
         }
-        if rules.reserved.contains(&key.as_str()) {
+        if rules.reserved_keys.contains(&key.as_str()) {
             violations.add(at_key(), format!("tag name must not be {key:?}"));
         }
         if rules.only_service && key != SERVICE {
@@ -78,7 +78,7 @@ pub(crate) fn check_tags(
         }
         if value.is_empty() {
             violations.add(at_key(), "tag value must be non-empty");
-        } else if rules.selector {
+        } else if rules.is_selector {
             if value != ANY
                 && !value
                     .bytes()
@@ -97,7 +97,7 @@ pub(crate) fn check_tags(
             );
         }
     }
-    if rules.service && !tags.contains_key(SERVICE) {
+    if rules.require_service && !tags.contains_key(SERVICE) {
         violations.add(path, format!("mandatory tag {SERVICE:?} is missing"));
     }
 }
@@ -107,14 +107,17 @@ fn check_map(path: &str, tags: &Tags, rules: TagRules<'_>, violations: &mut Viol
     if rules.only_service && !(tags.len() == 1 && tags.contains_key(SERVICE)) {
         violations.add(path, format!("must consist of exactly one tag {SERVICE:?}"));
     }
-    if rules.protocols.is_empty() {
+    if rules.allowed_protocols.is_empty() {
         return;
     }
     match tags.get(PROTOCOL) {
         None => violations.add(path, "protocol must be specified"),
-        Some(value) if !rules.protocols.contains(&value.as_str()) => violations.add(
+        Some(value) if !rules.allowed_protocols.contains(&value.as_str()) => violations.add(
             format!("{path}[{PROTOCOL:?}]"),
-            format!("must be one of the [{}]", rules.protocols.join(", ")),
+            format!(
+                "must be one of the [{}]",
+                rules.allowed_protocols.join(", ")
+            ),
         ),
         Some(_) => {}
     }

@@ -7,7 +7,7 @@ use allocation_counter::measure;
 use proptest::prelude::*;
 
 use torii_resource::format::universal::{from_request, parse};
-use torii_resource::format::{FormatError, ParseMode, ReadOptions, entries};
+use torii_resource::format::{FormatError, ParseMode, ReadOptions, parse_documents};
 use torii_resource::kinds::{MeshGateway, ProxyTemplate};
 use torii_resource::{Mode, ResourceKey, admit, re2};
 
@@ -190,8 +190,8 @@ fn read(text: &str) -> usize {
         lines: true,
         ..ReadOptions::default()
     };
-    let entries_error =
-        entries(text, "x", &options).map_or_else(|error| error.to_string().len(), |_| 0);
+    let parse_error_bytes =
+        parse_documents(text, "x", &options).map_or_else(|error| error.to_string().len(), |_| 0);
     match parse(text, "x") {
         Ok(documents) => documents
             .iter()
@@ -203,12 +203,12 @@ fn read(text: &str) -> usize {
             )
             .max()
             .unwrap_or_default()
-            .max(entries_error),
-        Err(error) => error.to_string().len().max(entries_error),
+            .max(parse_error_bytes),
+        Err(error) => error.to_string().len().max(parse_error_bytes),
     }
 }
 
-fn body(text: &str) -> usize {
+fn parse_request_body(text: &str) -> usize {
     let url = ResourceKey::of::<MeshGateway>("default", "a");
     match from_request(text.as_bytes(), &url) {
         Ok(_) => 0,
@@ -226,11 +226,11 @@ fn assert_linear_cost(name: &str, shapes: &[Shape], read: fn(&str) -> usize) {
     read("{\"type\": \"MeshGatewayRoute\", \"name\": \"a\", \"conf\": {\"http\": {}}}");
     let bounds = Bounds {
         length: 8 * 1024,
-        peak: MAX_PEAK_PER_BYTE,
-        allocated: MAX_ALLOCATED_PER_BYTE,
-        error_bytes: MAX_ERROR_BYTES,
+        peak_per_byte: MAX_PEAK_PER_BYTE,
+        allocated_per_byte: MAX_ALLOCATED_PER_BYTE,
+        max_error_bytes: MAX_ERROR_BYTES,
         // Allocated bytes are deterministic, and they are sufficient for document parsers.
-        time: false,
+        measure_time: false,
     };
     bounds.assert_linear(name, shapes, |text| read(text));
 }
@@ -243,7 +243,7 @@ fn document_parsing_cost_is_linear() {
 
 #[test]
 fn request_body_parsing_cost_is_linear() {
-    assert_linear_cost("bodies", SHAPES, body);
+    assert_linear_cost("bodies", SHAPES, parse_request_body);
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn every_kind_round_trips_through_kds_with_creation_stamp() {
         assert_eq!(received.created, Some(resource.created));
 
         // Newer Kuma versions send JSON with an empty type URL.
-        let mut json = torii_resource::format::spec::fields(kind, &resource.spec).unwrap();
+        let mut json = torii_resource::format::spec::decode_fields(kind, &resource.spec).unwrap();
         if !kind.descriptor.is_opaque() {
             json.insert("fieldOfTomorrow".to_owned(), Value::from(1));
         }
@@ -250,11 +250,11 @@ fn opaque_policy_encoding_matches_kuma_and_preserves_spec() {
         received.spec, non_canonical,
         "the spec must be preserved byte for byte"
     );
-    for bad in ["", "[]", "{", "{}{}", "1"] {
-        body.spec.as_mut().unwrap().value = bad.into();
+    for invalid in ["", "[]", "{", "{}{}", "1"] {
+        body.spec.as_mut().unwrap().value = invalid.into();
         assert!(
             any::from_kuma_resource("MeshTimeout", body.clone()).is_err(),
-            "{bad:?}"
+            "{invalid:?}"
         );
     }
 }

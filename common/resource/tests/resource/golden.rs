@@ -42,7 +42,7 @@ fn golden_inputs_are_valid_and_admitted() {
                         resource.key,
                         validated.violations
                     );
-                    let strict = validated.strict;
+                    let strict = validated.strict_violations;
                     rejected.extend(
                         strict
                             .iter()

@@ -7,7 +7,7 @@ use prost::Message as _;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::format::universal::{from_request, parse};
 use torii_resource::format::{
-    FormatError, ParseMode, ParsedDocument, ReadOptions, Strictness, entries, from_text,
+    FormatError, ParseMode, ParsedDocument, ReadOptions, Strictness, from_text, parse_documents,
 };
 use torii_resource::kinds::MeshGateway;
 use torii_resource::{Document, ResourceKey};
@@ -232,7 +232,7 @@ fn classify(text: &str, mode: ParseMode) -> (Vec<String>, Vec<String>) {
         ..ReadOptions::default()
     };
     let (mut keys, mut others) = (Vec::new(), Vec::new());
-    for entry in entries(text, "edge.yaml", &options).unwrap() {
+    for entry in parse_documents(text, "edge.yaml", &options).unwrap() {
         match entry {
             ParsedDocument::Resource(document) => keys.push(document.resource.key.to_string()),
             ParsedDocument::Invalid(invalid) => others.push(invalid.to_string()),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use torii_resource::re2;
 
 /// Patterns that Torii deliberately rejects although Envoy accepts them.
-const STRICTER: [&str; 1] = ["(?P<n>x)(?P<n>y)"];
+const REJECTED_ONLY_BY_TORII: [&str; 1] = ["(?P<n>x)(?P<n>y)"];
 
 /// Returns a bootstrap with one route per pattern and Kuma's program size limit.
 fn bootstrap(patterns: &[&str]) -> Value {
@@ -65,7 +65,11 @@ fn envoy_rejects_invalid_patterns() {
     };
     for pattern in include_str!("../../src/re2/rejected.txt").lines() {
         let accepted = accepts(&envoy, &[pattern]).is_ok();
-        assert_eq!(accepted, STRICTER.contains(&pattern), "{pattern}");
+        assert_eq!(
+            accepted,
+            REJECTED_ONLY_BY_TORII.contains(&pattern),
+            "{pattern}"
+        );
         assert!(re2::check(pattern).is_err());
     }
 }

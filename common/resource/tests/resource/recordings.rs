@@ -78,7 +78,7 @@ fn recorded_responses_round_trip() {
         "kumactl/export.jsonl",
         "rest/rest.jsonl",
     ] {
-        for exchange in exchanges(&shared::lines(&dir, name)) {
+        for exchange in exchanges(&shared::read_recording(&dir, name)) {
             let body = exchange["response_body"]
                 .as_str()
                 .and_then(parse)
@@ -107,7 +107,7 @@ fn recorded_successful_writes_are_admitted() {
     };
     let mut count = 0;
     for name in ["kumactl/apply.jsonl", "rest/rest.jsonl"] {
-        for exchange in exchanges(&shared::lines(&dir, name)) {
+        for exchange in exchanges(&shared::read_recording(&dir, name)) {
             let status = exchange["status"].as_u64().map_or_else(
                 || {
                     exchange["status_line"]
@@ -157,7 +157,7 @@ fn recorded_rejections_match_field_and_reason() {
         return;
     };
     let mut count = 0;
-    for exchange in shared::lines(&dir, "rest/rest.jsonl") {
+    for exchange in shared::read_recording(&dir, "rest/rest.jsonl") {
         let response = exchange["response_body"]
             .as_str()
             .and_then(parse)
@@ -217,7 +217,7 @@ fn kubernetes_format_matches_recording() {
     let Some(dir) = torii_testing::shared() else {
         return;
     };
-    let lines = shared::lines(&dir, "rest/rest.jsonl");
+    let lines = shared::read_recording(&dir, "rest/rest.jsonl");
     let body = |suffix: &str| {
         lines
             .iter()
@@ -245,7 +245,7 @@ fn kds_encoding_matches_recordings_byte_for_byte() {
         "kds/all-kinds.jsonl",
         "kds/reconnect-and-changes.jsonl",
     ] {
-        for line in shared::lines(&dir, name) {
+        for line in shared::read_recording(&dir, name) {
             if line["type"] != "envoy.service.discovery.v3.DeltaDiscoveryResponse" {
                 continue;
             }

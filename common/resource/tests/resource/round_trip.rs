@@ -12,7 +12,7 @@ use proptest::prelude::{
 };
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::{Conf, Listener, listener, tls};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::{
-    Filter, Match, Rule, filter as filter_kind, r#match as part,
+    Filter, Match, Rule, filter as filter_kind, r#match as match_kind,
 };
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::{
     self as route, Backend, HttpRoute, TcpRoute, tcp_route,
@@ -126,13 +126,13 @@ fn backend() -> impl Strategy<Value = Backend> {
 }
 
 fn match_() -> impl Strategy<Value = Match> {
-    let path = (0..4_i32, text()).prop_map(|(r#match, value)| part::Path { r#match, value });
-    let header = (0..5_i32, text(), text()).prop_map(|(r#match, name, value)| part::Header {
+    let path = (0..4_i32, text()).prop_map(|(r#match, value)| match_kind::Path { r#match, value });
+    let header = (0..5_i32, text(), text()).prop_map(|(r#match, name, value)| match_kind::Header {
         r#match,
         name,
         value,
     });
-    let query = (0..3_i32, text(), text()).prop_map(|(r#match, name, value)| part::Query {
+    let query = (0..3_i32, text(), text()).prop_map(|(r#match, name, value)| match_kind::Query {
         r#match,
         name,
         value,

@@ -13,7 +13,7 @@ pub(crate) mod policies;
 use std::path::Path;
 
 /// Reads the JSON lines of a recording.
-pub(crate) fn lines(dir: &Path, name: &str) -> Vec<serde_json::Value> {
+pub(crate) fn read_recording(dir: &Path, name: &str) -> Vec<serde_json::Value> {
     let path = dir.join("recordings").join(name);
     let text = std::fs::read_to_string(&path)
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));

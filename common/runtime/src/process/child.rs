@@ -63,7 +63,7 @@ impl Child {
     }
 
     /// Pauses (SIGSTOP) or resumes (SIGCONT) the processes that [`kill`](Self::kill) targets.
-    pub fn freeze(&self, frozen: bool) {
+    pub fn set_frozen(&self, frozen: bool) {
         let signal = if frozen { Signal::STOP } else { Signal::CONT };
         self.signal(signal, signal_all);
     }

@@ -17,7 +17,7 @@ pub enum Launcher {
 
 impl Launcher {
     /// Launches through the current executable, which must be the `torii` binary.
-    pub fn this_binary() -> Self {
+    pub fn from_current_exe() -> Self {
         // This link works even if a newer build has replaced the file.
         let link = Path::new("/proc/self/exe");
         if link.exists() {
@@ -28,7 +28,7 @@ impl Launcher {
     }
 
     /// Launches through the `torii` binary at the given path.
-    pub fn through(binary: &Path) -> Self {
+    pub fn from_binary(binary: &Path) -> Self {
         if cfg!(target_os = "linux") {
             Self::KillWithParent(binary.to_owned())
         } else {

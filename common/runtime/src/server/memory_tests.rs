@@ -10,7 +10,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::pki_types::ServerName;
 use tokio::runtime::{Builder, Runtime};
 
-use super::tests::{connector, request, router, tls};
+use super::tests::{connector, request, router, server_tls_config};
 use super::*;
 
 const CONNECTIONS: usize = 50;
@@ -40,7 +40,7 @@ fn runtime() -> Runtime {
 
 #[test]
 fn idle_unauthenticated_connection_uses_bounded_memory() {
-    let (config, certificate) = tls();
+    let (config, certificate) = server_tls_config();
     let (bound, address) = mpsc::channel();
     let all_connected = CancellationToken::new();
     // The server runs on its own thread, because allocations are measured per thread.
@@ -66,16 +66,16 @@ fn idle_unauthenticated_connection_uses_bounded_memory() {
     });
     let address = address.recv().unwrap();
     let client_runtime = runtime();
-    let held: Vec<SendRequest<Body>> = client_runtime.block_on(async {
-        let mut held = Vec::new();
+    let connections: Vec<SendRequest<Body>> = client_runtime.block_on(async {
+        let mut connections = Vec::new();
         for _ in 0..CONNECTIONS {
-            held.push(open_connection(address, &certificate).await);
+            connections.push(open_connection(address, &certificate).await);
         }
-        held
+        connections
     });
     all_connected.cancel();
     let per_connection = server.join().unwrap() / CONNECTIONS as i64;
-    drop(held);
+    drop(connections);
     assert!(
         (1..MAX_BYTES_PER_CONNECTION).contains(&per_connection),
         "{per_connection} bytes per connection"

@@ -66,7 +66,7 @@ pub(super) fn request() -> Request<Body> {
         .unwrap()
 }
 
-async fn text(response: http::Response<hyper::body::Incoming>) -> String {
+async fn body_text(response: http::Response<hyper::body::Incoming>) -> String {
     assert_eq!(response.status(), StatusCode::OK);
     String::from_utf8(
         response
@@ -87,7 +87,7 @@ async fn get_http1<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Sen
         .await
         .unwrap();
     tokio::spawn(connection);
-    text(sender.send_request(request()).await.unwrap()).await
+    body_text(sender.send_request(request()).await.unwrap()).await
 }
 
 async fn get_http2<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static>(
@@ -98,7 +98,7 @@ async fn get_http2<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Sen
             .await
             .unwrap();
     tokio::spawn(connection);
-    text(sender.send_request(request()).await.unwrap()).await
+    body_text(sender.send_request(request()).await.unwrap()).await
 }
 
 #[tokio::test]
@@ -117,7 +117,7 @@ async fn plaintext_port_serves_http1_and_http2() {
 }
 
 /// Returns a server TLS configuration and its certificate.
-pub(super) fn tls() -> (rustls::ServerConfig, CertificateDer<'static>) {
+pub(super) fn server_tls_config() -> (rustls::ServerConfig, CertificateDer<'static>) {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(["localhost".to_owned()])
@@ -135,7 +135,7 @@ pub(super) fn tls() -> (rustls::ServerConfig, CertificateDer<'static>) {
     (config, certificate.der().clone())
 }
 
-fn client(certificate: &CertificateDer<'static>) -> rustls::ClientConfig {
+fn client_tls_config(certificate: &CertificateDer<'static>) -> rustls::ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone()).unwrap();
     rustls::ClientConfig::builder()
@@ -144,12 +144,12 @@ fn client(certificate: &CertificateDer<'static>) -> rustls::ClientConfig {
 }
 
 pub(super) fn connector(certificate: &CertificateDer<'static>) -> TlsConnector {
-    TlsConnector::from(Arc::new(client(certificate)))
+    TlsConnector::from(Arc::new(client_tls_config(certificate)))
 }
 
 #[tokio::test]
 async fn tls_port_serves_both_versions_with_and_without_alpn() {
-    let (config, certificate) = tls();
+    let (config, certificate) = server_tls_config();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
@@ -162,7 +162,7 @@ async fn tls_port_serves_both_versions_with_and_without_alpn() {
         options,
     ));
 
-    let client = client(&certificate);
+    let client = client_tls_config(&certificate);
     for (alpn, http2) in [("", false), ("", true), ("http/1.1", false), ("h2", true)] {
         let mut client = client.clone();
         if !alpn.is_empty() {
@@ -223,7 +223,7 @@ async fn only_unauthenticated_connection_is_closed_after_timeout() {
                 .await
                 .unwrap();
         let connection = tokio::spawn(connection);
-        text(sender.send_request(request()).await.unwrap()).await;
+        body_text(sender.send_request(request()).await.unwrap()).await;
         let closed = tokio::time::timeout(options.authn_timeout * 5, connection).await;
         was_closed.push(closed.is_ok());
         drop(sender);
@@ -265,7 +265,7 @@ async fn endless_request_is_aborted_after_drain() {
         }),
     );
     let mut options = ServeOptions::new("test");
-    options.drain = Duration::from_millis(20);
+    options.drain_timeout = Duration::from_millis(20);
     let server = start_plaintext(endless, options).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream
@@ -286,7 +286,7 @@ async fn clients_over_limit_wait_for_free_connection() {
         .await
         .unwrap();
     let connection = tokio::spawn(connection);
-    text(sender.send_request(request()).await.unwrap()).await;
+    body_text(sender.send_request(request()).await.unwrap()).await;
     let second = tokio::spawn(get_http1(TcpStream::connect(server.address).await.unwrap()));
     tokio::task::yield_now().await;
     assert!(!second.is_finished());
@@ -325,10 +325,10 @@ async fn evicted_connection_is_closed_immediately() {
 
 #[tokio::test]
 async fn idle_client_does_not_delay_shutdown() {
-    let (config, certificate) = tls();
+    let (config, certificate) = server_tls_config();
     let mut options = ServeOptions::new("test");
     // Longer than the test's timeout, so waiting for the drain fails the test.
-    options.drain = TEST_TIMEOUT * 2;
+    options.drain_timeout = TEST_TIMEOUT * 2;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();

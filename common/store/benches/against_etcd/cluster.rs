@@ -32,7 +32,7 @@ impl System {
 
     /// Returns the third octet of the loopback addresses. It differs per system so that both can
     /// run at the same time.
-    fn network(&self) -> u8 {
+    fn subnet(&self) -> u8 {
         match self {
             Self::Torii => 34,
             Self::Etcd(_) => 35,
@@ -154,12 +154,12 @@ impl BenchCluster {
 
     /// Returns the address on which a node serves clients.
     pub(crate) fn client_address(&self, node: usize) -> String {
-        format!("127.0.{}.{}:2379", self.system.network(), node + 1)
+        format!("127.0.{}.{}:2379", self.system.subnet(), node + 1)
     }
 
     /// Returns the address on which a node serves its peers.
     pub(crate) fn peer_address(&self, node: usize) -> String {
-        format!("127.0.{}.{}:2380", self.system.network(), node + 1)
+        format!("127.0.{}.{}:2380", self.system.subnet(), node + 1)
     }
 
     pub(crate) fn client(&self, node: usize) -> Result<Client, tonic::transport::Error> {
@@ -254,12 +254,12 @@ impl BenchCluster {
     }
 
     /// Returns the total CPU time of the running nodes, in seconds.
-    pub(crate) fn cpu(&self) -> Result<f64, Box<dyn Error>> {
+    pub(crate) fn total_cpu_seconds(&self) -> Result<f64, Box<dyn Error>> {
         self.running().map(|(_, id)| cpu_seconds(id)).sum()
     }
 
     /// Returns the largest resident memory of any node, in MiB.
-    pub(crate) fn memory(&self) -> Result<f64, Box<dyn Error>> {
+    pub(crate) fn max_resident_mib(&self) -> Result<f64, Box<dyn Error>> {
         let mut max: f64 = 0.0;
         for (_, id) in self.running() {
             max = max.max(resident_mib(id)?);

@@ -64,12 +64,12 @@ pub(crate) async fn write(
     clients: usize,
     until: Until,
 ) -> Result<LoadResult, Box<dyn Error>> {
-    static NEXT: AtomicU64 = AtomicU64::new(1);
+    static NEXT_VALUE: AtomicU64 = AtomicU64::new(1);
     let leader = cluster.leader().await?;
     let connections = (0..clients.min(MAX_CONNECTIONS)).map(|_| cluster.client(leader));
     let connections = connections.collect::<Result<Vec<_>, _>>()?;
     let pid = std::process::id();
-    let cpu = (cluster.cpu()?, cpu_seconds(pid)?);
+    let cpu = (cluster.total_cpu_seconds()?, cpu_seconds(pid)?);
     let (end, count, keys) = match until {
         Until::Time(time) => (Some(Instant::now() + time), u64::MAX, KEY_COUNT),
         Until::Writes(count) => (None, count, u64::MAX),
@@ -88,7 +88,7 @@ pub(crate) async fn write(
                     break;
                 }
                 let key = format!("bench-{}", key % keys);
-                let value = value(NEXT.fetch_add(1, Ordering::Relaxed));
+                let value = value(NEXT_VALUE.fetch_add(1, Ordering::Relaxed));
                 let sent = Instant::now();
                 while connection.put(key.clone(), value.clone()).await.is_err() {
                     failed += 1;
@@ -113,7 +113,7 @@ pub(crate) async fn write(
         p50: quantile(&latencies, 0.5),
         p99: quantile(&latencies, 0.99),
         failed,
-        node_cpu: (cluster.cpu()? - cpu.0) / writes * 1e6,
+        node_cpu: (cluster.total_cpu_seconds()? - cpu.0) / writes * 1e6,
         client_cpu: (cpu_seconds(pid)? - cpu.1) / writes * 1e6,
     })
 }
@@ -131,7 +131,7 @@ pub(crate) async fn watch(cluster: &BenchCluster, writes: u64) -> Result<f64, Bo
     for number in 0..writes {
         let value = value(number | 1 << 63);
         let sent = Instant::now();
-        let (response, seen) = tokio::join!(writer.put(KEY.into(), value.clone()), async {
+        let (response, latency) = tokio::join!(writer.put(KEY.into(), value.clone()), async {
             while let Some(batch) = events.message().await? {
                 let mut pairs = batch.events.into_iter().filter_map(|event| event.kv);
                 if pairs.any(|pair| pair.value == value) {
@@ -141,7 +141,7 @@ pub(crate) async fn watch(cluster: &BenchCluster, writes: u64) -> Result<f64, Bo
             Ok::<_, tonic::Status>(None)
         });
         response?;
-        latencies.push(seen?.ok_or("watch stream closed")?);
+        latencies.push(latency?.ok_or("watch stream closed")?);
     }
     latencies.sort_by(f64::total_cmp);
     Ok(quantile(&latencies, 0.5))

@@ -14,8 +14,8 @@ use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 use torii_resource::ResourceKey;
 use torii_store::{
-    Change, KeyPrecondition, Member, Op, PeerTransport, Proposal, Store, StoreConfig,
-    StoreEvent as Fed, StoreKeys, Watch,
+    Change, KeyPrecondition, Member, Op, PeerTransport, Proposal, Store, StoreConfig, StoreEvent,
+    StoreKeys, Watch,
 };
 use tower::service_fn;
 
@@ -38,16 +38,16 @@ pub(crate) struct NodeArgs<'a> {
 
 /// Runs until the process is killed.
 pub(crate) async fn run(args: NodeArgs<'_>) -> Result<(), Box<dyn Error>> {
-    let this = args.members.iter().find(|node| node.name == args.name);
-    let this = this.ok_or("this node is not in the member list")?.clone();
+    let local = args.members.iter().find(|node| node.name == args.name);
+    let local = local.ok_or("this node is not in the member list")?.clone();
     let keys = StoreKeys::from_secret([7; 32]);
-    let mut config = StoreConfig::replicated(&this, args.members, args.data_dir, keys);
+    let mut config = StoreConfig::replicated(&local, args.members, args.data_dir, keys);
     config.join = args.join;
     let store = Store::open(config, Some(PeerTransport::plaintext())).await?;
     let peers = Server::builder()
         .tcp_nodelay(true)
         .add_service(store.peer_service())
-        .serve(this.address.parse()?);
+        .serve(local.address.parse()?);
     let serving_store = store.clone();
     let client_service = service_fn(move |request| handle_request(serving_store.clone(), request));
     let client_service = Server::builder()
@@ -98,7 +98,7 @@ fn status_response(store: &Store) -> UnaryResponse {
     let members = members.borrow();
     UnaryResponse {
         header: Some(Header {
-            member: members.this,
+            member: members.local_id,
             revision: i64::try_from(store.view().revision().0).unwrap_or(i64::MAX),
         }),
         version: env!("CARGO_PKG_VERSION").into(),
@@ -171,15 +171,15 @@ async fn watch(
 /// Waits for the next revision that changes `key`.
 async fn next_events(store_watch: &mut Watch, key: &ResourceKey) -> Option<Events> {
     loop {
-        let found = match store_watch.next().await? {
-            Fed::Batch(batch) => {
+        let changed = match store_watch.next().await? {
+            StoreEvent::Batch(batch) => {
                 let mut changes = batch.changes.iter();
                 let change = changes.find(|change| change.key == *key);
                 change.and_then(|change| change.after.clone())
             }
-            Fed::Snapshot(view) => view.get(key).cloned(),
+            StoreEvent::Snapshot(view) => view.get(key).cloned(),
         };
-        if let Some(resource) = found {
+        if let Some(resource) = changed {
             let pair = Some(KeyValue {
                 key: resource.key.name.to_string().into(),
                 value: resource.spec.clone(),

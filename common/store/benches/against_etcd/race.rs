@@ -20,7 +20,7 @@ const CLIENT_COUNTS: [usize; 3] = [1, 64, 256];
 /// milliseconds.
 struct Round {
     loads: Vec<LoadResult>,
-    watch: f64,
+    watch_p50: f64,
 }
 
 pub(crate) async fn run(
@@ -43,7 +43,7 @@ pub(crate) async fn run(
         let mut round: Vec<Round> = Vec::new();
         round.resize_with(clusters.len(), || Round {
             loads: Vec::new(),
-            watch: 0.0,
+            watch_p50: 0.0,
         });
         for clients in CLIENT_COUNTS {
             for (cluster, round) in clusters.iter().zip(&mut round) {
@@ -53,11 +53,11 @@ pub(crate) async fn run(
             }
         }
         for (cluster, round) in clusters.iter().zip(&mut round) {
-            round.watch = watch(cluster, WATCH_WRITES).await?;
+            round.watch_p50 = watch(cluster, WATCH_WRITES).await?;
             println!(
                 "{:>6}  put to watch      p50 {:6.2} ms",
                 cluster.system.name(),
-                round.watch
+                round.watch_p50
             );
         }
         rounds.push(round);
@@ -78,7 +78,7 @@ fn print(name: &str, clients: usize, load: &LoadResult) {
 fn report(rounds: &[Vec<Round>], results: &mut BenchResults) {
     let ratio = |metric: &dyn Fn(&Round) -> f64| {
         let ratios = rounds.iter().filter_map(|round| match round.as_slice() {
-            [ours, theirs] => Some(metric(ours) / metric(theirs)),
+            [torii, etcd] => Some(metric(torii) / metric(etcd)),
             _ => None,
         });
         median(ratios)
@@ -94,5 +94,5 @@ fn report(rounds: &[Vec<Round>], results: &mut BenchResults) {
     results.add("throughput_64_ratio", throughput_64, ">= 2");
     let throughput_256 = ratio(&|round| round.loads[2].throughput);
     results.add("throughput_256_ratio", throughput_256, ">= 2");
-    results.add("watch_p50_ratio", ratio(&|round| round.watch), "<= 1");
+    results.add("watch_p50_ratio", ratio(&|round| round.watch_p50), "<= 1");
 }

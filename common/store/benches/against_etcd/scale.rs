@@ -52,7 +52,7 @@ pub(crate) async fn run(dir: &Path, results: &mut BenchResults) -> Result<(), Bo
     }
     cluster.wait_for_revision(new_node, revision).await?;
     let install_secs = start.elapsed().as_secs_f64();
-    let memory = cluster.memory()?;
+    let memory = cluster.max_resident_mib()?;
     background.shutdown().await;
 
     results.add("rss_mib_100k", memory, "<= 400");

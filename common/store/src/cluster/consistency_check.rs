@@ -36,7 +36,7 @@ pub(crate) struct ConsistencyCheck {
 impl ConsistencyCheck {
     /// Runs until the store stops.
     pub(crate) async fn run(mut self) {
-        let mut compared = Revision::ZERO;
+        let mut last_compared = Revision::ZERO;
         loop {
             tokio::select! {
                 _ = self.stop_reason.wait_for(|stop_reason| *stop_reason != StopReason::Running) => return,
@@ -47,18 +47,18 @@ impl ConsistencyCheck {
             if !members.is_leader() {
                 // The next leader runs its own check.
                 self.report(Vec::new());
-            } else if newest > compared && self.compare(&members, newest).await {
-                compared = newest;
+            } else if newest > last_compared && self.compare_hashes(&members, newest).await {
+                last_compared = newest;
             }
         }
     }
 
     /// Runs one check. Returns whether every node could be compared.
-    async fn compare(&self, members: &Membership, newest: Revision) -> bool {
+    async fn compare_hashes(&self, members: &Membership, newest: Revision) -> bool {
         let mut results = Vec::new();
         let mut complete = true;
         for node in &members.nodes {
-            if node.id == members.this {
+            if node.id == members.local_id {
                 continue;
             }
             let peer = Peer {
@@ -75,16 +75,19 @@ impl ConsistencyCheck {
                 None => complete = false,
             }
         }
-        let this = members.nodes.iter().find(|node| node.id == members.this);
-        self.report(inconsistent_nodes(this, &results));
+        let local_node = members
+            .nodes
+            .iter()
+            .find(|node| node.id == members.local_id);
+        self.report(inconsistent_nodes(local_node, &results));
         complete
     }
 
     /// Returns whether this node had the same hash at `revision`, or `None` if that revision is no
     /// longer retained.
     fn matches_local(&self, revision: Revision, peer_hash: Digest) -> Option<bool> {
-        let (found, local_hash) = self.watch_hub.digest_up_to(revision)?;
-        (found == revision).then_some(local_hash == peer_hash)
+        let (local_revision, local_hash) = self.watch_hub.digest_up_to(revision)?;
+        (local_revision == revision).then_some(local_hash == peer_hash)
     }
 
     fn report(&self, nodes: Vec<Node>) {
@@ -105,16 +108,16 @@ impl ConsistencyCheck {
     }
 }
 
-/// Returns the nodes in the minority, given whether each peer matches `this` node. On a tie,
-/// returns the nodes that do not match the leader.
-fn inconsistent_nodes(this: Option<&Node>, same: &[(&Node, bool)]) -> Vec<Node> {
-    let matching = 1 + same.iter().filter(|(_, same)| *same).count();
-    let mismatching = same.len() + 1 - matching;
+/// Returns the nodes in the minority, given whether each peer matches the local node (the leader).
+/// On a tie, returns the nodes that do not match the leader.
+fn inconsistent_nodes(local_node: Option<&Node>, peer_matches: &[(&Node, bool)]) -> Vec<Node> {
+    let matching = 1 + peer_matches.iter().filter(|(_, matches)| *matches).count();
+    let mismatching = peer_matches.len() + 1 - matching;
     if mismatching > matching {
-        return this.cloned().into_iter().collect();
+        return local_node.cloned().into_iter().collect();
     }
-    let others = same.iter().filter(|(_, same)| !same);
-    others.map(|(node, _)| (*node).clone()).collect()
+    let mismatched = peer_matches.iter().filter(|(_, matches)| !matches);
+    mismatched.map(|(node, _)| (*node).clone()).collect()
 }
 
 #[cfg(test)]

@@ -56,13 +56,13 @@ pub struct Membership {
     /// Raft term.
     pub term: u64,
     /// ID of the local node.
-    pub this: u64,
+    pub local_id: u64,
 }
 
 impl Membership {
     /// Returns whether the local node is the leader.
     pub fn is_leader(&self) -> bool {
-        self.leader == Some(self.this)
+        self.leader == Some(self.local_id)
     }
 
     /// Returns the leader, if it is known and is a member.

@@ -44,11 +44,12 @@ pub(crate) struct AckedState {
 }
 
 impl AckedState {
-    /// Returns whether a node at position `own` still reflects this acknowledgment. A greater vote
-    /// permits a shorter log, because the new leader may have truncated its predecessor's entries.
-    pub(crate) fn is_satisfied_by(&self, own: &NodePosition) -> bool {
-        let (current, acked) = (own.vote.leader_id, self.vote.leader_id);
-        current > acked || (current == acked && own.last >= self.last)
+    /// Returns whether a node at position `local` still reflects this acknowledgment. A greater
+    /// vote permits a shorter log, because the new leader may have truncated its predecessor's
+    /// entries.
+    pub(crate) fn is_satisfied_by(&self, local: &NodePosition) -> bool {
+        let (current, acked) = (local.vote.leader_id, self.vote.leader_id);
+        current > acked || (current == acked && local.last >= self.last)
     }
 }
 
@@ -101,14 +102,14 @@ pub(crate) struct RollbackCheckResponse {
 }
 
 /// Describes how a node's data is behind what it acknowledged to `witness`.
-pub(crate) fn outdated_reason(witness: &str, acked: &AckedState, own: &NodePosition) -> String {
+pub(crate) fn outdated_reason(witness: &str, acked: &AckedState, local: &NodePosition) -> String {
     let entries = |last: Option<LogId>| last.map_or(0, |last| last.index + 1);
     format!(
         "this node acknowledged term {} and {} log entries to {witness}, but its data has term {} and {} entries",
         acked.vote.leader_id.term,
         entries(acked.last),
-        own.vote.leader_id.term,
-        entries(own.last)
+        local.vote.leader_id.term,
+        entries(local.last)
     )
 }
 

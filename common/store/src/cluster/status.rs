@@ -32,7 +32,7 @@ pub(crate) enum StopReason {
 pub(crate) fn spawn_watcher(
     opened: &OpenedStore,
     mut lost_leader: watch::Receiver<Option<Vote>>,
-    this: u64,
+    local_id: u64,
 ) -> (watch::Receiver<Membership>, watch::Receiver<StopReason>) {
     let (raft, watch_hub, requested) = (
         &opened.raft,
@@ -42,7 +42,7 @@ pub(crate) fn spawn_watcher(
     let (peer_acks, peers) = (Arc::clone(&opened.peer_acks), Arc::clone(&opened.peers));
     let mut server = raft.server_metrics();
     let raft_metrics = raft.metrics();
-    let initial = membership(&server.borrow_and_update(), None, this);
+    let initial = membership_from_metrics(&server.borrow_and_update(), None, local_id);
     peers.update_addresses(&initial.nodes);
     let (members, members_rx) = watch::channel(initial);
     let (stop_tx, stop_rx) = watch::channel(StopReason::Running);
@@ -55,7 +55,8 @@ pub(crate) fn spawn_watcher(
                 Ok(()) = lost_leader.changed() => {}
             }
             let lost_leader = *lost_leader.borrow_and_update();
-            let current = membership(&server.borrow_and_update(), lost_leader, this);
+            let current =
+                membership_from_metrics(&server.borrow_and_update(), lost_leader, local_id);
             peer_acks.retain_members(&current.nodes);
             peers.update_addresses(&current.nodes);
             members.send_if_modified(|members| {
@@ -69,7 +70,7 @@ pub(crate) fn spawn_watcher(
         members.send_modify(|members| members.leader = None);
         let requested = requested.borrow().clone();
         let reason = if requested == StopReason::Running {
-            failure(&raft_metrics.borrow())
+            failure_reason(&raft_metrics.borrow())
         } else {
             requested
         };
@@ -103,17 +104,17 @@ pub(crate) fn set_lost_leader(lost_leader: &watch::Sender<Option<Vote>>, vote: O
     lost_leader.send_if_modified(|current| std::mem::replace(current, vote) != vote);
 }
 
-fn failure(metrics: &RaftMetrics<u64, Peer>) -> StopReason {
+fn failure_reason(metrics: &RaftMetrics<u64, Peer>) -> StopReason {
     match &metrics.running_state {
         Ok(()) => StopReason::Failed("Raft stopped unexpectedly".into()),
         Err(fatal) => StopReason::Failed(fatal.to_string()),
     }
 }
 
-fn membership(
+fn membership_from_metrics(
     metrics: &RaftServerMetrics<u64, Peer>,
     lost_leader: Option<Vote>,
-    this: u64,
+    local_id: u64,
 ) -> Membership {
     let membership = metrics.membership_config.membership();
     let voters: Vec<u64> = membership.voter_ids().collect();
@@ -130,8 +131,8 @@ fn membership(
         .filter(|_| lost_leader != Some(metrics.vote));
     Membership {
         nodes: nodes.collect(),
-        leader: leader.filter(|leader| *leader != this || is_leader),
+        leader: leader.filter(|leader| *leader != local_id || is_leader),
         term: metrics.vote.leader_id().get_term(),
-        this,
+        local_id,
     }
 }

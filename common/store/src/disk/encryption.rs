@@ -312,7 +312,7 @@ mod tests {
         let keys = StoreKeys::generate();
         let ciphertext = keys.encrypt(b"log", b"a private key").unwrap();
         assert_eq!(ciphertext.len(), OVERHEAD_BYTES + 13);
-        assert!(!ciphertext.windows(7).any(|part| part == b"private"));
+        assert!(!ciphertext.windows(7).any(|window| window == b"private"));
         assert_eq!(keys.decrypt(b"log", &ciphertext).unwrap(), b"a private key");
         let other = keys.decrypt(b"snapshot", &ciphertext).unwrap_err();
         assert!(matches!(other, StoreKeyError::Corrupt));
@@ -321,9 +321,9 @@ mod tests {
             .unwrap_err();
         assert!(matches!(wrong_key, StoreKeyError::Unknown(id) if id == keys.ids()[0]));
         for index in 8..ciphertext.len() {
-            let mut bad = ciphertext.clone();
-            bad[index] ^= 1;
-            assert!(keys.decrypt(b"log", &bad).is_err(), "byte {index}");
+            let mut corrupted = ciphertext.clone();
+            corrupted[index] ^= 1;
+            assert!(keys.decrypt(b"log", &corrupted).is_err(), "byte {index}");
         }
         assert!(keys.decrypt(b"log", &ciphertext[..20]).is_err());
     }

@@ -27,7 +27,7 @@ pub(crate) fn encode_record(index: u64, contents: &[u8]) -> Vec<u8> {
 }
 
 pub(crate) fn decode_record(index: u64, record: &[u8]) -> io::Result<&[u8]> {
-    let parts = record
+    let fields = record
         .split_first_chunk::<4>()
         .and_then(|(checksum, rest)| {
             let (length, rest) = rest.split_first_chunk::<4>()?;
@@ -39,20 +39,24 @@ pub(crate) fn decode_record(index: u64, record: &[u8]) -> io::Result<&[u8]> {
                 contents,
             ))
         });
-    let Some((checksum, length, stored_index, contents)) = parts else {
-        return Err(invalid(format!("record {index} has a truncated header")));
+    let Some((checksum, length, stored_index, contents)) = fields else {
+        return Err(invalid_data(format!(
+            "record {index} has a truncated header"
+        )));
     };
     if length as usize != contents.len() {
-        return Err(invalid(format!(
+        return Err(invalid_data(format!(
             "record {index} has {} bytes instead of {length}",
             contents.len()
         )));
     }
     if checksum != crc32fast::hash(&record[4..]) {
-        return Err(invalid(format!("record {index} has an invalid checksum")));
+        return Err(invalid_data(format!(
+            "record {index} has an invalid checksum"
+        )));
     }
     if stored_index != index {
-        return Err(invalid(format!(
+        return Err(invalid_data(format!(
             "record {index} has index {stored_index} in its header"
         )));
     }
@@ -78,7 +82,7 @@ impl Checksum {
         self.hasher.update(rest);
     }
 
-    pub(crate) fn is_valid(self) -> bool {
+    pub(crate) fn verify(self) -> bool {
         self.expected == Some(self.hasher.finalize().to_le_bytes())
     }
 }
@@ -95,9 +99,9 @@ impl Scan {
     ///
     /// # Errors
     /// Returns `InvalidData` if the record does not directly follow the previous valid record.
-    pub(crate) fn next(&mut self, index: u64, record: &[u8]) -> io::Result<()> {
+    pub(crate) fn verify_next(&mut self, index: u64, record: &[u8]) -> io::Result<()> {
         if let Some((_, error)) = self.torn.take() {
-            // A later record exists, so the bad record is not a torn write.
+            // A later record exists, so the invalid record is not a torn write.
             return Err(error);
         }
         if let Err(error) = decode_record(index, record) {
@@ -108,7 +112,7 @@ impl Scan {
             None => index..=index,
             Some(range) if *range.end() + 1 == index => *range.start()..=index,
             Some(range) => {
-                return Err(invalid(format!(
+                return Err(invalid_data(format!(
                     "record {} is followed by record {index}",
                     range.end()
                 )));
@@ -127,6 +131,6 @@ impl Scan {
     }
 }
 
-pub(crate) fn invalid(reason: String) -> io::Error {
+pub(crate) fn invalid_data(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }

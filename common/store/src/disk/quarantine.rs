@@ -54,7 +54,7 @@ pub fn quarantine_data(config: &StoreConfig) -> Result<PathBuf, OpenError> {
 pub(crate) fn apply_generation(mut config: StoreConfig) -> StoreConfig {
     let generation = generation(&config.data_dir);
     if generation > 0 {
-        config.node = node_id(&format!("{:016x}#{generation}", config.node));
+        config.node_id = node_id(&format!("{:016x}#{generation}", config.node_id));
         config.join = true;
     }
     config
@@ -88,7 +88,7 @@ mod tests {
         let data = dir.path().join("data");
         let config =
             StoreConfig::replicated(&members[0], members.clone(), &data, StoreKeys::generate());
-        assert_eq!(apply_generation(config.clone()).node, members[0].id);
+        assert_eq!(apply_generation(config.clone()).node_id, members[0].id);
         let mut used = vec![members[0].id];
         for number in 1..=2 {
             std::fs::create_dir_all(&data).unwrap();
@@ -102,13 +102,13 @@ mod tests {
             );
             assert!(!data.join("x").exists());
             let next = apply_generation(config.clone());
-            assert!(next.join && !used.contains(&next.node));
-            used.push(next.node);
+            assert!(next.join && !used.contains(&next.node_id));
+            used.push(next.node_id);
         }
         // A missing directory is treated like a corrupt one.
         std::fs::remove_dir(&data).unwrap();
         quarantine_data(&config).unwrap();
-        assert!(!used.contains(&apply_generation(config).node));
+        assert!(!used.contains(&apply_generation(config).node_id));
     }
 
     #[test]

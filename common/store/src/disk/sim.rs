@@ -12,7 +12,7 @@ use bytes::Bytes;
 use rand08::Rng;
 use rand08::rngs::SmallRng;
 
-use crate::disk::frame::{Scan, decode_record, encode_record, invalid};
+use crate::disk::frame::{Scan, decode_record, encode_record, invalid_data};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
 
 /// Disk contents: records and slots.
@@ -87,7 +87,7 @@ impl SimLog {
             let decoded = encoded.map(|encoded| decode_record(number, encoded).map(<[u8]>::to_vec));
             decoded.transpose()
         };
-        let mut found = LogScan {
+        let mut log_scan = LogScan {
             vote: slot(Slot::Vote)?,
             committed: slot(Slot::Committed)?,
             purged: slot(Slot::Purged)?,
@@ -97,10 +97,10 @@ impl SimLog {
         };
         let mut scan = Scan::default();
         for (index, encoded) in &state.visible.records {
-            scan.next(*index, encoded)?;
+            scan.verify_next(*index, encoded)?;
         }
         let (indexes, torn) = scan.finish();
-        found.indexes = indexes;
+        log_scan.indexes = indexes;
         if let Some(from) = torn {
             let change = DiskWrite::Truncate { from };
             state.visible.apply(&change);
@@ -109,7 +109,7 @@ impl SimLog {
         let incarnation = state.incarnation;
         drop(state);
         let disk = Arc::clone(self);
-        Ok((Arc::new(Handle { disk, incarnation }), found))
+        Ok((Arc::new(Handle { disk, incarnation }), log_scan))
     }
 
     /// Simulates a power loss. Returns the number of lost writes.
@@ -188,7 +188,7 @@ impl SimLog {
         lock(&self.state).full = full;
     }
 
-    pub(crate) fn full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         lock(&self.state).full
     }
 
@@ -196,7 +196,7 @@ impl SimLog {
         lock(&self.state).fail_next_sync = true;
     }
 
-    pub(crate) fn syncs(&self) -> u64 {
+    pub(crate) fn sync_count(&self) -> u64 {
         lock(&self.state).syncs
     }
 
@@ -245,7 +245,7 @@ impl Disk for Handle {
             if let DiskWrite::Append { index, .. } = change
                 && state.visible.records.contains_key(index)
             {
-                return Err(invalid(format!("record {index} already exists")));
+                return Err(invalid_data(format!("record {index} already exists")));
             }
             state.visible.apply(change);
             state.pending.push(change.clone());

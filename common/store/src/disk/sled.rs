@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use crate::disk::frame::{HEADER_BYTES, Scan, decode_record, encode_record, invalid};
+use crate::disk::frame::{HEADER_BYTES, Scan, decode_record, encode_record, invalid_data};
 use crate::disk::fs::{sync_and_drop_cache, sync_directory};
 use crate::disk::{DiskWrite, LogScan, Slot};
 use crate::error::OpenError;
@@ -80,12 +80,12 @@ impl SledDisk {
     /// # Errors
     /// Returns `InvalidData` if a record is corrupt.
     pub(super) fn scan(&self) -> io::Result<LogScan> {
-        let mut found = LogScan {
-            vote: self.slot(Slot::Vote)?,
-            committed: self.slot(Slot::Committed)?,
-            purged: self.slot(Slot::Purged)?,
-            owner: self.slot(Slot::Owner)?,
-            synced: self.slot(Slot::Synced)?,
+        let mut log_scan = LogScan {
+            vote: self.read_slot(Slot::Vote)?,
+            committed: self.read_slot(Slot::Committed)?,
+            purged: self.read_slot(Slot::Purged)?,
+            owner: self.read_slot(Slot::Owner)?,
+            synced: self.read_slot(Slot::Synced)?,
             indexes: None,
         };
         let mut scan = Scan::default();
@@ -100,33 +100,33 @@ impl SledDisk {
             }
             if current != Some(index) {
                 if let Some(previous) = current.replace(index) {
-                    scan.next(previous, &record)?;
+                    scan.verify_next(previous, &record)?;
                 }
                 record.clear();
             }
             record.extend_from_slice(&value);
         }
         if let Some(index) = current {
-            scan.next(index, &record)?;
+            scan.verify_next(index, &record)?;
         }
         let (indexes, torn) = scan.finish();
-        found.indexes = indexes;
+        log_scan.indexes = indexes;
         if let Some(from) = torn {
             self.write_synced(&[DiskWrite::Truncate { from }])?;
         }
-        Ok(found)
+        Ok(log_scan)
     }
 
     /// Reads a slot.
     ///
     /// # Errors
     /// Returns `InvalidData` if the value is corrupt.
-    pub(super) fn slot(&self, slot: Slot) -> io::Result<Option<Vec<u8>>> {
+    pub(super) fn read_slot(&self, slot: Slot) -> io::Result<Option<Vec<u8>>> {
         let Some(value) = self.tree.get(slot_key(slot)).map_err(to_io_error)? else {
             return Ok(None);
         };
         let contents = decode_record(slot as u64, &value)
-            .map_err(|error| invalid(format!("{slot:?}: {error}")))?;
+            .map_err(|error| invalid_data(format!("{slot:?}: {error}")))?;
         Ok(Some(contents.to_vec()))
     }
 
@@ -152,25 +152,25 @@ impl SledDisk {
         for change in changes {
             match change {
                 DiskWrite::Append { index, record } => {
-                    for (chunk, part) in
+                    for (chunk, chunk_bytes) in
                         (0_u32..).zip(encode_record(*index, record).chunks(CHUNK_BYTES))
                     {
-                        let batch = splitter.batch_for(write_cost(part.len()));
-                        batch.insert(&key(*index, chunk), part);
+                        let batch = splitter.batch_for(write_cost(chunk_bytes.len()));
+                        batch.insert(&chunk_key(*index, chunk), chunk_bytes);
                     }
                 }
                 // Delete from the end, so that a crash leaves no gap.
                 DiskWrite::Truncate { from } => {
                     for item in self
                         .tree
-                        .range(key(*from, 0)..=key(u64::MAX, u32::MAX))
+                        .range(chunk_key(*from, 0)..=chunk_key(u64::MAX, u32::MAX))
                         .rev()
                     {
                         splitter.remove(item)?;
                     }
                 }
                 DiskWrite::Purge { to } => {
-                    for item in self.tree.range(key(0, 0)..=key(*to, u32::MAX)) {
+                    for item in self.tree.range(chunk_key(0, 0)..=chunk_key(*to, u32::MAX)) {
                         splitter.remove(item)?;
                     }
                 }
@@ -198,7 +198,7 @@ impl SledDisk {
     /// Returns `InvalidData` if the record is corrupt.
     pub(super) fn read(&self, index: u64) -> io::Result<Option<Bytes>> {
         let mut record = Vec::new();
-        for item in self.tree.scan_prefix(&key(index, 0)[..9]) {
+        for item in self.tree.scan_prefix(&chunk_key(index, 0)[..9]) {
             let (_, value) = item.map_err(to_io_error)?;
             record.extend_from_slice(&value);
         }
@@ -282,7 +282,7 @@ fn is_locked(error: &sled::Error) -> bool {
 }
 
 /// Builds a key that sorts in log order: `l`, index, chunk number.
-fn key(index: u64, chunk: u32) -> [u8; 13] {
+fn chunk_key(index: u64, chunk: u32) -> [u8; 13] {
     let mut key = [b'l'; 13];
     key[1..9].copy_from_slice(&index.to_be_bytes());
     key[9..].copy_from_slice(&chunk.to_be_bytes());
@@ -292,10 +292,10 @@ fn key(index: u64, chunk: u32) -> [u8; 13] {
 /// Parses the index and chunk number from a key. A missing chunk is detected by the record's
 /// length.
 fn parse_key(key: &[u8]) -> io::Result<(u64, u32)> {
-    let parts = key.get(1..).and_then(|key| key.split_first_chunk());
-    match parts.map(|(index, chunk)| (index, chunk.try_into())) {
+    let fields = key.get(1..).and_then(|key| key.split_first_chunk());
+    match fields.map(|(index, chunk)| (index, chunk.try_into())) {
         Some((index, Ok(chunk))) => Ok((u64::from_be_bytes(*index), u32::from_be_bytes(chunk))),
-        _ => Err(invalid(format!("invalid log key {key:?}"))),
+        _ => Err(invalid_data(format!("invalid log key {key:?}"))),
     }
 }
 
@@ -313,7 +313,7 @@ fn slot_key(slot: Slot) -> &'static [u8] {
 fn to_io_error(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(error) => error,
-        error @ sled::Error::Corruption { .. } => invalid(error.to_string()),
+        error @ sled::Error::Corruption { .. } => invalid_data(error.to_string()),
         error => io::Error::other(error),
     }
 }

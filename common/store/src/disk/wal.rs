@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::disk::MAX_WRITE_BYTES;
-use crate::disk::frame::{Checksum, HEADER_BYTES, decode_record, encode_record, invalid};
+use crate::disk::frame::{Checksum, HEADER_BYTES, decode_record, encode_record, invalid_data};
 use crate::disk::fs::{sync_and_drop_cache, sync_directory};
 
 /// Unit that a disk writes atomically.
@@ -82,7 +82,7 @@ impl Wal {
     ) -> io::Result<(Self, Vec<FrameLocation>)> {
         if !path.try_exists()? {
             if flushed.is_some() {
-                return Err(invalid("the WAL file is missing".to_owned()));
+                return Err(invalid_data("the WAL file is missing".to_owned()));
             }
             create(path)?;
         }
@@ -97,7 +97,7 @@ impl Wal {
             next_frame: flushed + frames.len() as u64 + 1,
         };
         if let Some(last) = frames.last() {
-            let length = read(&wal.file, *last)?.len();
+            let length = read_frame(&wal.file, *last)?.len();
             wal.segment = Some(last.segment());
             wal.offset = next_offset(last.start as usize % SEGMENT_BYTES, length);
         }
@@ -174,7 +174,7 @@ pub(super) fn segment_count(file: &File) -> io::Result<usize> {
     let length = file.metadata()?.len();
     let segments = usize::try_from(length / SEGMENT_BYTES as u64).map_err(io::Error::other)?;
     if segments < INITIAL_SEGMENTS {
-        return Err(invalid(format!(
+        return Err(invalid_data(format!(
             "the WAL file is truncated to {length} bytes"
         )));
     }
@@ -213,7 +213,7 @@ fn is_full(error: &io::Error) -> bool {
 ///
 /// # Errors
 /// Returns `InvalidData` if the frame is corrupt or has been overwritten.
-pub(super) fn read(file: &File, location: FrameLocation) -> io::Result<Vec<u8>> {
+pub(super) fn read_frame(file: &File, location: FrameLocation) -> io::Result<Vec<u8>> {
     let mut header = [0; HEADER_BYTES];
     file.read_exact_at(&mut header, location.start)?;
     let length = peek_header(&header).map_or(0, |(_, length)| length.min(SEGMENT_BYTES));
@@ -228,7 +228,11 @@ pub(super) fn read(file: &File, location: FrameLocation) -> io::Result<Vec<u8>> 
 ///
 /// # Errors
 /// Returns `InvalidData` if one of them is missing.
-pub(super) fn frames(file: &File, segment: usize, last: u64) -> io::Result<Vec<FrameLocation>> {
+pub(super) fn segment_frames(
+    file: &File,
+    segment: usize,
+    last: u64,
+) -> io::Result<Vec<FrameLocation>> {
     let (mut offset, end) = (
         (segment * SEGMENT_BYTES) as u64,
         ((segment + 1) * SEGMENT_BYTES) as u64,
@@ -244,7 +248,7 @@ pub(super) fn frames(file: &File, segment: usize, last: u64) -> io::Result<Vec<F
             .filter(|(number, _)| {
                 *number > 0 && expected.is_none_or(|expected| expected == *number)
             })
-            .ok_or_else(|| invalid(format!("WAL frame {last} not found in its segment")))?;
+            .ok_or_else(|| invalid_data(format!("WAL frame {last} not found in its segment")))?;
         frames.push(FrameLocation {
             number,
             start: offset,
@@ -269,15 +273,15 @@ fn frames_after(file: &File, flushed: u64) -> io::Result<Vec<FrameLocation>> {
     // Stale frames in a reused segment have smaller numbers.
     let mut frames = Vec::new();
     let mut buffer = vec![0; IO_BUFFER_BYTES];
-    for first in (0..segment_count(file)? * SEGMENT_BYTES).step_by(IO_BUFFER_BYTES) {
-        file.read_exact_at(&mut buffer, first as u64)?;
+    for buffer_start in (0..segment_count(file)? * SEGMENT_BYTES).step_by(IO_BUFFER_BYTES) {
+        file.read_exact_at(&mut buffer, buffer_start as u64)?;
         for offset in (0..IO_BUFFER_BYTES).step_by(SECTOR_BYTES) {
             let bytes = &buffer[offset..];
             let Some((number, length)) = peek_header(bytes).filter(|(number, _)| *number > flushed)
             else {
                 continue;
             };
-            let start = first + offset;
+            let start = buffer_start + offset;
             let remaining = SEGMENT_BYTES - start % SEGMENT_BYTES;
             let intact = match bytes.get(..HEADER_BYTES + length) {
                 Some(frame) => decode_record(number, frame).is_ok(),
@@ -294,7 +298,7 @@ fn frames_after(file: &File, flushed: u64) -> io::Result<Vec<FrameLocation>> {
     frames.sort_unstable_by_key(|frame| frame.number);
     for (frame, expected) in frames.iter().zip(flushed + 1..) {
         if frame.number != expected {
-            return Err(invalid(format!(
+            return Err(invalid_data(format!(
                 "WAL frame {expected} is corrupt but is followed by frame {}",
                 frame.number
             )));
@@ -314,7 +318,7 @@ fn is_intact(file: &File, start: u64, length: usize) -> io::Result<bool> {
         checksum.update(&buffer[..chunk_len]);
         offset += chunk_len;
     }
-    Ok(checksum.is_valid())
+    Ok(checksum.verify())
 }
 
 /// Parses the frame number and length from a candidate header.

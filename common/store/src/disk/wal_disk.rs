@@ -20,7 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::disk::codec;
-use crate::disk::frame::invalid;
+use crate::disk::frame::invalid_data;
 use crate::disk::fs::free_bytes;
 use crate::disk::sled::SledDisk;
 use crate::disk::wal::{self, FrameLocation, SEGMENT_BYTES, Wal};
@@ -69,11 +69,11 @@ struct State {
     wal: Wal,
     index: WalIndex,
     /// Segments not yet flushed to sled, oldest first, each with the number of its last frame.
-    full: VecDeque<(usize, u64)>,
+    full_segments: VecDeque<(usize, u64)>,
     /// Segments available for reuse.
-    free: Vec<usize>,
+    free_segments: Vec<usize>,
     /// Current number of WAL segments.
-    segments: usize,
+    segment_count: usize,
     /// Maximum number of WAL segments.
     max_segments: usize,
     /// Free disk space in bytes required to flush to sled.
@@ -84,7 +84,7 @@ struct State {
     shutting_down: bool,
     /// The most recently read frame and its remaining appends, cached because entries are read
     /// sequentially.
-    cached: Option<(FrameLocation, Vec<DiskWrite>)>,
+    cached_frame: Option<(FrameLocation, Vec<DiskWrite>)>,
     stopped: bool,
     failed: Option<String>,
 }
@@ -149,7 +149,7 @@ impl WalDisk {
 
 impl Disk for WalDisk {
     fn write(&self, changes: &[DiskWrite]) -> io::Result<()> {
-        let frame = codec::encode(&changes).map_err(|error| invalid(error.to_string()))?;
+        let frame = codec::encode(&changes).map_err(|error| invalid_data(error.to_string()))?;
         let mut state = self.shared.lock();
         if let Some(reason) = &state.failed {
             return Err(io::Error::other(reason.clone()));
@@ -200,7 +200,7 @@ impl Drop for WalDisk {
 impl State {
     /// Opens the WAL and merges its unflushed changes into `scan`.
     fn open(sled: &SledDisk, path: &Path, scan: &mut LogScan) -> io::Result<Self> {
-        let flushed = sled.slot(Slot::Frame)?;
+        let flushed = sled.read_slot(Slot::Frame)?;
         let flushed = flushed
             .map(|flushed| codec::decode::<u64>(&flushed))
             .transpose()?;
@@ -221,7 +221,9 @@ impl State {
                 }
             }
             match full.back_mut() {
-                Some((segment, last)) if *segment == location.segment() => *last = location.number,
+                Some((segment, last_frame)) if *segment == location.segment() => {
+                    *last_frame = location.number
+                }
                 _ => full.push_back((location.segment(), location.number)),
             }
         }
@@ -235,14 +237,14 @@ impl State {
         Ok(Self {
             wal,
             index,
-            full,
-            free,
-            segments,
+            full_segments: full,
+            free_segments: free,
+            segment_count: segments,
             max_segments: MAX_SEGMENTS,
             min_free_bytes: MIN_FREE_BYTES_TO_FLUSH,
             low_space: false,
             shutting_down: false,
-            cached: None,
+            cached_frame: None,
             stopped: false,
             failed: None,
         })
@@ -251,18 +253,19 @@ impl State {
     /// Closes the active segment.
     fn close_segment(&mut self) {
         if let Some(segment) = self.wal.end_segment() {
-            self.full.push_back((segment, self.wal.last_frame()));
+            self.full_segments
+                .push_back((segment, self.wal.last_frame()));
         }
     }
 
     /// Returns the next job, or `None` while a segment is free or none is full.
     fn next_job(&self) -> Option<FlusherJob> {
-        let (oldest, _) = self.full.front()?;
-        if !self.free.is_empty() {
+        let (oldest, _) = self.full_segments.front()?;
+        if !self.free_segments.is_empty() {
             return None;
         }
-        let should_grow =
-            self.segments < self.max_segments && self.index.live_bytes(*oldest) > CHEAP_FLUSH_BYTES;
+        let should_grow = self.segment_count < self.max_segments
+            && self.index.live_bytes(*oldest) > CHEAP_FLUSH_BYTES;
         Some(if should_grow {
             FlusherJob::Grow
         } else {
@@ -273,7 +276,7 @@ impl State {
     /// Reads record `index` from a WAL frame.
     fn read(&mut self, location: FrameLocation, index: u64) -> io::Result<Bytes> {
         let has_record = |changes: &[DiskWrite]| find_record(changes, index).is_some();
-        let cached = self.cached.take();
+        let cached = self.cached_frame.take();
         let cached = cached.filter(|(cached, changes)| *cached == location && has_record(changes));
         let mut changes = match cached {
             Some((_, changes)) => changes,
@@ -283,11 +286,14 @@ impl State {
         // Drop consumed records. They can be megabytes in size and would otherwise stay cached
         // until the next read.
         changes.retain(|change| match change {
-            DiskWrite::Append { index: at, .. } => *at > index,
+            DiskWrite::Append {
+                index: record_index,
+                ..
+            } => *record_index > index,
             _ => false,
         });
-        self.cached = (!changes.is_empty()).then_some((location, changes));
-        record.ok_or_else(|| invalid(format!("record {index} not found in its WAL frame")))
+        self.cached_frame = (!changes.is_empty()).then_some((location, changes));
+        record.ok_or_else(|| invalid_data(format!("record {index} not found in its WAL frame")))
     }
 }
 
@@ -318,9 +324,9 @@ impl Shared {
         state: MutexGuard<'a, State>,
     ) -> io::Result<MutexGuard<'a, State>> {
         let mut state = self.wait_while(state, |state| {
-            state.free.is_empty() && !(state.low_space && state.shutting_down)
+            state.free_segments.is_empty() && !(state.low_space && state.shutting_down)
         })?;
-        let Some(segment) = state.free.pop() else {
+        let Some(segment) = state.free_segments.pop() else {
             let reason = "no disk space left for the Raft log";
             return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
         };
@@ -356,24 +362,24 @@ impl Shared {
     /// Flushes the live contents of the oldest segment to sled and frees the segment.
     fn flush_oldest(&self, sled: &SledDisk) -> io::Result<()> {
         self.wait_for_disk_space();
-        let Some((segment, last)) = self.lock().full.front().copied() else {
+        let Some((segment, last_frame)) = self.lock().full_segments.front().copied() else {
             return Ok(());
         };
         if self.lock().stopped {
             return Ok(());
         }
-        sled.write_synced(&self.live_changes(segment, last)?)?;
+        sled.write_synced(&self.live_changes(segment, last_frame)?)?;
         let mut state = self.lock();
-        state.index.mark_flushed(last);
-        state.full.pop_front();
-        state.free.push(segment);
+        state.index.mark_flushed(last_frame);
+        state.full_segments.pop_front();
+        state.free_segments.push(segment);
         Ok(())
     }
 
-    /// Returns the changes to flush from a segment that ends with frame `last`.
-    fn live_changes(&self, segment: usize, last: u64) -> io::Result<Vec<DiskWrite>> {
+    /// Returns the changes to flush from a segment that ends with `last_frame`.
+    fn live_changes(&self, segment: usize, last_frame: u64) -> io::Result<Vec<DiskWrite>> {
         let mut changes = Vec::new();
-        for location in wal::frames(&self.file, segment, last)? {
+        for location in wal::segment_frames(&self.file, segment, last_frame)? {
             let frame = read_changes(&self.file, location)?;
             changes.extend(frame.into_iter().map(|change| (location.number, change)));
         }
@@ -387,7 +393,7 @@ impl Shared {
         };
         // Changes that superseded the skipped ones must be durable first.
         self.file.sync_data()?;
-        flush_batch(&changes, last)
+        flush_batch(&changes, last_frame)
     }
 
     /// Waits until there is enough disk space to flush a segment. sled is unusable after a write
@@ -410,13 +416,13 @@ impl Shared {
     /// Adds a WAL segment if the disk has plenty of space. Otherwise caps the WAL size, so that
     /// more is flushed to sled.
     fn grow(&self) -> io::Result<()> {
-        let segments = self.lock().segments;
+        let segments = self.lock().segment_count;
         let low_space = free_bytes(&self.dir).is_some_and(|free| free < MIN_FREE_BYTES_TO_GROW);
         let grown = !low_space && wal::grow(&self.file, segments)?;
         let mut state = self.lock();
         if grown {
-            state.segments += 1;
-            state.free.push(segments);
+            state.segment_count += 1;
+            state.free_segments.push(segments);
         } else {
             state.max_segments = segments;
         }
@@ -426,13 +432,16 @@ impl Shared {
 
 /// Reads and decodes the changes in a frame.
 fn read_changes(file: &File, location: FrameLocation) -> io::Result<Vec<DiskWrite>> {
-    Ok(codec::decode(&wal::read(file, location)?)?)
+    Ok(codec::decode(&wal::read_frame(file, location)?)?)
 }
 
 /// Returns the last record with `index` among a frame's changes.
 fn find_record(changes: &[DiskWrite], index: u64) -> Option<Bytes> {
     changes.iter().rev().find_map(|change| match change {
-        DiskWrite::Append { index: at, record } if *at == index => Some(record.clone()),
+        DiskWrite::Append {
+            index: record_index,
+            record,
+        } if *record_index == index => Some(record.clone()),
         _ => None,
     })
 }

@@ -25,7 +25,7 @@ pub(crate) type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 struct Job {
     changes: Vec<DiskWrite>,
     /// `None` if no caller is waiting.
-    done: Option<WriteCallback>,
+    callback: Option<WriteCallback>,
 }
 
 /// Submits changes to the disk thread. The thread exits once the last handle is dropped and all
@@ -93,16 +93,17 @@ impl DiskWriter {
         (Self { jobs }, DiskTask { task, disk: weak })
     }
 
-    /// Writes `changes` and calls `done` once they are durable. Writes are applied in call order.
-    pub(crate) fn write(&self, changes: Vec<DiskWrite>, done: WriteCallback) {
+    /// Writes `changes` and calls `callback` once they are durable. Writes are applied in call
+    /// order.
+    pub(crate) fn write(&self, changes: Vec<DiskWrite>, callback: WriteCallback) {
         let job = Job {
             changes,
-            done: Some(done),
+            callback: Some(callback),
         };
         if let Err(unsent) = self.jobs.send(job)
-            && let Some(done) = unsent.0.done
+            && let Some(callback) = unsent.0.callback
         {
-            done(Err(stopped()));
+            callback(Err(stopped_error()));
         }
     }
 
@@ -111,7 +112,7 @@ impl DiskWriter {
         // If the thread has exited, it has already reported its failure to all waiters.
         let _ = self.jobs.send(Job {
             changes,
-            done: None,
+            callback: None,
         });
     }
 }
@@ -130,8 +131,8 @@ async fn run(disk: Arc<dyn Disk>, mut queue: UnboundedReceiver<Job>) {
             failed = Some(clone_error(error));
         }
         failpoint::kill_if_enabled("after-log-sync");
-        for done in group.callbacks {
-            done(match &result {
+        for callback in group.callbacks {
+            callback(match &result {
                 Ok(()) => Ok(()),
                 Err(error) => Err(clone_error(error)),
             });
@@ -156,7 +157,7 @@ impl Group {
     fn add(&mut self, job: Job) {
         self.bytes += job.changes.iter().map(DiskWrite::max_size).sum::<usize>();
         self.changes.extend(job.changes);
-        self.callbacks.extend(job.done);
+        self.callbacks.extend(job.callback);
     }
 }
 
@@ -177,8 +178,8 @@ async fn next_group(queue: &mut UnboundedReceiver<Job>) -> Option<Group> {
 #[cfg(feature = "mutants")]
 fn maybe_ack_before_sync(mut group: Group) -> Group {
     if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::AcknowledgeBeforeSync) {
-        for done in std::mem::replace(&mut group.callbacks, vec![Box::new(drop)]) {
-            done(Ok(()));
+        for callback in std::mem::replace(&mut group.callbacks, vec![Box::new(drop)]) {
+            callback(Ok(()));
         }
     }
     group
@@ -203,7 +204,7 @@ fn clone_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
 
-fn stopped() -> io::Error {
+fn stopped_error() -> io::Error {
     io::Error::other("the disk thread has stopped")
 }
 

@@ -12,7 +12,7 @@ use crate::cluster::members::Node;
 use crate::cluster::peer::client::decode;
 use crate::cluster::peer::rpc::PeerRpc;
 use crate::error::Error;
-use crate::handle::forward::peer;
+use crate::handle::forward::to_peer;
 use crate::handle::{Inner, Store};
 
 /// Timeout for the leader's response.
@@ -67,7 +67,7 @@ impl Store {
         if members.is_leader() {
             return Ok(local(&self.inner));
         }
-        let peer = peer(leader);
+        let peer = to_peer(leader);
         let response = self.inner.peers.call(leader.id, &peer, call);
         let response = timeout(LEADER_QUERY_TIMEOUT, response).await;
         let response =
@@ -84,14 +84,14 @@ impl Inner {
     }
 
     pub(super) fn unreachable_voters(&self) -> Vec<UnreachableVoter> {
-        let idleness = self.peers.failing_for();
+        let failing_for = self.peers.failing_for();
         let members = self.members.borrow();
         let voters = members.nodes.iter().filter(|node| node.voter);
-        let idle = voters.filter(|node| {
-            let idleness = idleness.get(&node.id);
-            idleness.is_some_and(|idleness| *idleness >= UNREACHABLE_THRESHOLD)
+        let failing = voters.filter(|node| {
+            let failing_for = failing_for.get(&node.id);
+            failing_for.is_some_and(|failing_for| *failing_for >= UNREACHABLE_THRESHOLD)
         });
-        let unreachable = idle.map(|node| UnreachableVoter {
+        let unreachable = failing.map(|node| UnreachableVoter {
             name: node.name.clone(),
             address: node.address.clone(),
         });
@@ -153,18 +153,18 @@ mod tests {
         };
         for store in &stores {
             let mut members = store.members();
-            let has_leader = members.wait_for(|now| now.leader.is_some());
+            let has_leader = members.wait_for(|membership| membership.leader.is_some());
             has_leader.await.unwrap();
         }
         // Raise the alarm only on the current leader.
         let all_report_alarm = async || {
             for store in &stores {
-                let found = if store.is_leader() {
+                let nodes = if store.is_leader() {
                     vec![inconsistent.clone()]
                 } else {
                     Vec::new()
                 };
-                store.inner.inconsistent.send_replace(found);
+                store.inner.inconsistent.send_replace(nodes);
             }
             for store in &stores {
                 if store.inconsistent_nodes().await.ok()? != ["c"] {

@@ -23,12 +23,12 @@ impl Inner {
         deadline: Instant,
     ) -> Result<(u64, Result<Committed, Error>), Error> {
         loop {
-            let leader = self.leader(deadline).await?;
-            let proposed = if leader.id == self.node
+            let leader = self.wait_for_leader(deadline).await?;
+            let proposed = if leader.id == self.local_id
                 && let Some(reason) = self.transfer.reason()
             {
                 ProposeResult::NotLeader(reason)
-            } else if leader.id == self.node {
+            } else if leader.id == self.local_id {
                 let remaining = deadline - Instant::now();
                 self.batcher.propose(command.clone(), remaining).await
             } else {
@@ -38,7 +38,7 @@ impl Inner {
                 ProposeResult::Done { index, result } => return Ok((index, result)),
                 ProposeResult::Unknown(reason) => return Err(Error::Unknown(reason)),
                 ProposeResult::DiskFull(reason) => return Err(Error::Retry { reason }),
-                ProposeResult::Stopped(reason) if leader.id == self.node => {
+                ProposeResult::Stopped(reason) if leader.id == self.local_id => {
                     return Err(Error::Stopped(reason));
                 }
                 ProposeResult::NotLeader(reason) | ProposeResult::Stopped(reason) => {
@@ -54,7 +54,7 @@ impl Inner {
         command: &EncryptedCommand,
         deadline: Instant,
     ) -> ProposeResult {
-        let peer = peer(leader);
+        let peer = to_peer(leader);
         let response = timeout_at(deadline, self.peers.forward(leader.id, &peer, command));
         let response = tokio::select! {
             biased;
@@ -77,14 +77,14 @@ impl Inner {
 
     pub(super) async fn read_index(&self, deadline: Instant) -> Result<u64, Error> {
         loop {
-            let leader = self.leader(deadline).await?;
-            let peer = peer(&leader);
+            let leader = self.wait_for_leader(deadline).await?;
+            let peer = to_peer(&leader);
             let request = async {
-                if leader.id == self.node
+                if leader.id == self.local_id
                     && let Some(reason) = self.transfer.reason()
                 {
                     Err(reason)
-                } else if leader.id == self.node {
+                } else if leader.id == self.local_id {
                     leader::read_index(&self.raft).await
                 } else {
                     tokio::select! {
@@ -97,7 +97,7 @@ impl Inner {
                 }
             };
             match timeout_at(deadline, request).await {
-                Ok(Ok(next)) => return Ok(next),
+                Ok(Ok(read_index)) => return Ok(read_index),
                 // A read has no side effects, so it can be retried after any failure.
                 Ok(Err(reason)) => {
                     self.wait_before_retry(deadline, &reason).await?;
@@ -115,15 +115,16 @@ impl Inner {
     /// pending requests.
     async fn wait_until_deposed(&self, leader: u64) {
         let mut members = self.members.clone();
-        let other = members.wait_for(|now| now.leader.is_some_and(|now| now != leader));
-        if other.await.is_err() {
+        let deposed =
+            members.wait_for(|members| members.leader.is_some_and(|current| current != leader));
+        if deposed.await.is_err() {
             return std::future::pending().await;
         }
         sleep(self.timeouts.election_max).await;
     }
 
     /// Waits until a leader is known and returns it.
-    pub(super) async fn leader(&self, deadline: Instant) -> Result<Node, Error> {
+    pub(super) async fn wait_for_leader(&self, deadline: Instant) -> Result<Node, Error> {
         let mut members = self.members.clone();
         let elected = timeout_at(
             deadline,
@@ -178,7 +179,7 @@ impl Inner {
 }
 
 /// Converts a node to the name and address used for RPCs.
-pub(super) fn peer(node: &Node) -> Peer {
+pub(super) fn to_peer(node: &Node) -> Peer {
     Peer {
         name: node.name.clone(),
         address: node.address.clone(),

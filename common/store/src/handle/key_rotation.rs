@@ -16,7 +16,7 @@ use crate::cluster::peer::client::decode;
 use crate::cluster::peer::rpc::{PeerRpc, RpcError};
 use crate::disk::encryption::StoreKeys;
 use crate::error::Error;
-use crate::handle::forward::peer;
+use crate::handle::forward::to_peer;
 use crate::handle::{Inner, Store};
 use crate::raft::types::{Peer, Vote};
 
@@ -80,7 +80,7 @@ pub(super) struct PendingKeyRotation(Mutex<Option<(RotationContext, StoreKeys)>>
 type RotationContext = (u64, Vec<u64>);
 
 impl PendingKeyRotation {
-    fn key(&self, context: RotationContext) -> StoreKeys {
+    fn get_or_generate(&self, context: RotationContext) -> StoreKeys {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match &*pending {
             Some((pending_context, key)) if *pending_context == context => key.clone(),
@@ -102,11 +102,11 @@ impl Store {
     pub async fn rotate_keys(&self) -> Result<u64, KeyRotationError> {
         let inner = &self.inner;
         let deadline = tokio::time::Instant::now() + inner.request_timeout;
-        let leader = inner.leader(deadline).await?;
-        if leader.id == inner.node {
-            return self.rotate().await;
+        let leader = inner.wait_for_leader(deadline).await?;
+        if leader.id == inner.local_id {
+            return self.rotate_keys_as_leader().await;
         }
-        let peer = peer(&leader);
+        let peer = to_peer(&leader);
         let response = inner.peers.call(leader.id, &peer, PeerRpc::RotateKeys);
         let response = timeout_at(deadline, response)
             .await
@@ -128,19 +128,22 @@ impl Store {
     }
 
     /// Runs [`Store::rotate_keys`] on the leader.
-    pub(super) async fn rotate(&self) -> Result<u64, KeyRotationError> {
+    pub(super) async fn rotate_keys_as_leader(&self) -> Result<u64, KeyRotationError> {
         let _guard = self.lock_reconfig().await?;
-        let leadership = self.leadership().await?;
-        let active_key = self.active_key();
+        let leadership = self.confirm_leadership().await?;
+        let active_key = self.active_key_id();
         // Dry run: a node that can persist the current active key can also accept a new one.
         self.apply_on_all(&leadership, &KeyOp::Activate(active_key))
             .await?;
         let nodes = leadership.nodes.keys().copied().collect();
-        let fresh = self.inner.pending_rotation.key((active_key, nodes));
-        let id = fresh.ids().first().copied().unwrap_or_default();
-        self.apply_on_all(&leadership, &KeyOp::Add(fresh)).await?;
+        let new_key = self
+            .inner
+            .pending_rotation
+            .get_or_generate((active_key, nodes));
+        let id = new_key.ids().first().copied().unwrap_or_default();
+        self.apply_on_all(&leadership, &KeyOp::Add(new_key)).await?;
         // Another leader could have added a node that lacks the key. Any later leader has the key.
-        if self.leadership().await? != leadership {
+        if self.confirm_leadership().await? != leadership {
             return Err(self.inner.stopped_or_retry("the leader changed").into());
         }
         self.apply_on_all(&leadership, &KeyOp::Activate(id)).await?;
@@ -151,7 +154,7 @@ impl Store {
     pub(super) async fn send_keys(&self, member: &Member) -> Result<(), Error> {
         let keys = self.inner.keys.clone();
         let nodes = BTreeMap::from([(member.id, Peer::from(member))]);
-        for op in [KeyOp::Add(keys), KeyOp::Activate(self.active_key())] {
+        for op in [KeyOp::Add(keys), KeyOp::Activate(self.active_key_id())] {
             if let Some(reason) = self.try_apply(&nodes, &op).await {
                 return Err(self.inner.stopped_or_retry(&format!(
                     "{reason}; it must receive the store's encryption keys before it can join"
@@ -162,12 +165,12 @@ impl Store {
     }
 
     /// Returns the ID of the active key, which always exists.
-    fn active_key(&self) -> u64 {
+    fn active_key_id(&self) -> u64 {
         self.key_ids().first().copied().unwrap_or_default()
     }
 
     /// Confirms leadership with a quorum, then returns the current vote and members.
-    async fn leadership(&self) -> Result<Leadership, Error> {
+    async fn confirm_leadership(&self) -> Result<Leadership, Error> {
         let confirmed = timeout(
             self.inner.request_timeout,
             leader::read_index(&self.inner.raft),
@@ -207,9 +210,12 @@ impl Store {
     /// this one.
     async fn try_apply(&self, nodes: &BTreeMap<u64, Peer>, op: &KeyOp) -> Option<String> {
         let Inner {
-            node, peers, keys, ..
+            local_id,
+            peers,
+            keys,
+            ..
         } = &*self.inner;
-        let others = || nodes.iter().filter(|(id, _)| *id != node);
+        let others = || nodes.iter().filter(|(id, _)| *id != local_id);
         let results: BTreeMap<u64, Result<(), String>> = peers
             .broadcast(others(), &op.to_rpc(), KEY_RPC_TIMEOUT, |_| false)
             .await;
@@ -220,10 +226,10 @@ impl Store {
         });
         let mut reasons: Vec<String> = reasons.collect();
         if reasons.is_empty()
-            && let Some(this) = nodes.get(node)
+            && let Some(local) = nodes.get(local_id)
             && let Err(reason) = op.apply(keys)
         {
-            reasons.push(format!("{}: {reason}", this.name));
+            reasons.push(format!("{}: {reason}", local.name));
         }
         (!reasons.is_empty()).then(|| reasons.join(", "))
     }
@@ -236,7 +242,8 @@ mod tests {
     #[test]
     fn pending_key_is_reused_only_for_same_members_and_active_key() {
         let pending = PendingKeyRotation::default();
-        let key = |active_key, nodes: &[u64]| pending.key((active_key, nodes.to_vec())).ids();
+        let key =
+            |active_key, nodes: &[u64]| pending.get_or_generate((active_key, nodes.to_vec())).ids();
         let first = key(1, &[1, 2, 3]);
         assert_eq!(key(1, &[1, 2, 3]), first);
         let without_one = key(1, &[1, 2]);

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::cluster::peer::rpc::PeerRpc;
 use crate::cluster::status::StopReason;
-use crate::handle::forward::peer;
+use crate::handle::forward::to_peer;
 use crate::handle::{Inner, Store};
 
 /// Interval between connectivity checks, in maximum election timeouts.
@@ -44,41 +44,42 @@ impl Store {
     /// Returns a voter that reaches every node that this leader reaches, and at least one more.
     async fn find_better_connected_voter(&self) -> Option<u64> {
         let Inner {
-            node: this,
+            local_id,
             peers,
-            timeouts: timing,
+            timeouts,
             ..
         } = &*self.inner;
         let silence = peers.unresponsive_for();
         let is_unreachable = |id: &u64| {
             let silence = silence.get(id);
-            silence.is_some_and(|silence| *silence >= timing.election_max * UNREACHABLE_TIMEOUTS)
+            silence.is_some_and(|silence| *silence >= timeouts.election_max * UNREACHABLE_TIMEOUTS)
         };
         let members = self.inner.members.borrow().clone();
         let voters = members.nodes.iter().filter(|node| node.voter);
         let (unreachable, mut reachable): (BTreeMap<_, _>, BTreeMap<_, _>) = voters
-            .map(|node| (node.id, peer(node)))
+            .map(|node| (node.id, to_peer(node)))
             .partition(|(id, _)| is_unreachable(id));
         if unreachable.is_empty() {
             return None;
         }
         let reached: BTreeSet<u64> = reachable.keys().copied().collect();
-        reachable.remove(this);
-        let timeout = timing.election_max;
+        reachable.remove(local_id);
+        let timeout = timeouts.election_max;
         let peer_reach: BTreeMap<u64, BTreeSet<u64>> = peers
             .broadcast(&reachable, &PeerRpc::ReachableVoters, timeout, |_| false)
             .await;
-        let reaches_more =
-            |other: &BTreeSet<u64>| other.len() > reached.len() && other.is_superset(&reached);
+        let reaches_more = |peer_reached: &BTreeSet<u64>| {
+            peer_reached.len() > reached.len() && peer_reached.is_superset(&reached)
+        };
         let target = peer_reach
             .into_iter()
-            .find_map(|(id, other)| reaches_more(&other).then_some(id))?;
+            .find_map(|(id, peer_reached)| reaches_more(&peer_reached).then_some(id))?;
         // A node that has just restarted may simply have connected to the others first.
         let recovered: BTreeMap<u64, ()> = peers
             .broadcast(
                 &unreachable,
                 &PeerRpc::Ping,
-                timing.election_min,
+                timeouts.election_min,
                 |recovered| !recovered.is_empty(),
             )
             .await;

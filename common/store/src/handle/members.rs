@@ -59,7 +59,7 @@ impl Store {
         {
             self.set_voters(pending).await?;
             if !self.can_reconfigure().await? {
-                return Err(not_leader());
+                return Err(not_leader_error());
             }
         }
         self.set_voters(voters).await
@@ -107,15 +107,15 @@ impl Store {
         if self.can_reconfigure().await? {
             Ok(guard)
         } else {
-            Err(not_leader())
+            Err(not_leader_error())
         }
     }
 
     async fn can_reconfigure(&self) -> Result<bool, Error> {
-        let this = self.inner.node;
+        let local_id = self.inner.local_id;
         let allowed = self.inner.raft.with_raft_state(move |state| {
             let membership = state.membership_state.effective().membership();
-            let is_voter = membership.voter_ids().any(|voter| voter == this);
+            let is_voter = membership.voter_ids().any(|voter| voter == local_id);
             is_voter && state.server_state == ServerState::Leader
         });
         allowed
@@ -124,7 +124,7 @@ impl Store {
     }
 }
 
-fn not_leader() -> Error {
+fn not_leader_error() -> Error {
     Error::Retry {
         reason: "this node is not the leader; send the request to the leader".into(),
     }

@@ -31,14 +31,14 @@ use crate::supervisor;
 /// gRPC service that handles peer RPCs for one node while its store is open.
 #[derive(Clone)]
 pub struct PeerService {
-    this: u64,
+    local_id: u64,
     store: Weak<Inner>,
 }
 
 impl fmt::Debug for PeerService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PeerService")
-            .field("this", &self.this)
+            .field("this", &self.local_id)
             .finish_non_exhaustive()
     }
 }
@@ -46,7 +46,7 @@ impl fmt::Debug for PeerService {
 impl PeerService {
     pub(super) fn new(store: &Arc<Inner>) -> Self {
         Self {
-            this: store.node,
+            local_id: store.local_id,
             store: Arc::downgrade(store),
         }
     }
@@ -64,10 +64,10 @@ impl PeerService {
 
     /// Handles one RPC, after checking that `target` is this node.
     pub(super) async fn handle(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, Status> {
-        if target != self.this {
+        if target != self.local_id {
             return Err(rejected(&format!(
                 "this is node {}, not node {target}: check the member addresses",
-                self.this
+                self.local_id
             )));
         }
         self.store()?.handle_peer_rpc(call).await
@@ -95,13 +95,13 @@ impl RaftPeer for PeerService {
         request: Request<Streaming<pb::RaftRequest>>,
     ) -> Result<Response<Self::AppendStreamStream>, Status> {
         let mut stop_rx = self.store()?.inner.stop_tx.subscribe();
-        let this = Arc::new(self.clone());
+        let service = Arc::new(self.clone());
         let responses = request.into_inner().then(move |request| {
-            let this = Arc::clone(&this);
+            let service = Arc::clone(&service);
             async move {
                 let pb::RaftRequest { payload, target } = request?;
                 let append = PeerRpc::Append(payload.into());
-                let result = this.handle(target, append).await?;
+                let result = service.handle(target, append).await?;
                 Ok(pb::RaftReply { result })
             }
         });
@@ -109,7 +109,7 @@ impl RaftPeer for PeerService {
         let stopped = async move {
             // A dropped store counts as stopped.
             let _ = stop_rx
-                .wait_for(|stop_rx| *stop_rx != StopReason::Running)
+                .wait_for(|stop_reason| *stop_reason != StopReason::Running)
                 .await;
         };
         Ok(Response::new(
@@ -124,7 +124,7 @@ impl Store {
             raft,
             keys,
             transfer,
-            batcher: gatherer,
+            batcher,
             ..
         } = &*self.inner;
         match call {
@@ -145,7 +145,7 @@ impl Store {
             PeerRpc::Ping => encode(&()),
             PeerRpc::ReachableVoters => encode(&self.reachable_voters().await?),
             PeerRpc::TimeoutNow => {
-                self.check_can_vote(self.inner.reader.vote_and_last_log_id().1)?;
+                self.check_can_vote(self.inner.log_reader.vote_and_last_log_id().1)?;
                 let triggered = raft.trigger().elect().await;
                 triggered.map_err(|error| Status::unavailable(error.to_string()))?;
                 encode(&())
@@ -170,15 +170,15 @@ impl Store {
                 if let Some(reason) = transfer.reason() {
                     return encode(&ProposeResult::NotLeader(reason));
                 }
-                encode(&gatherer.propose(command, self.inner.request_timeout).await)
+                encode(&batcher.propose(command, self.inner.request_timeout).await)
             }
             PeerRpc::ReadIndex => match transfer.reason() {
                 Some(reason) => encode::<ReadIndex>(&Err(reason)),
                 None => encode(&leader::read_index(raft).await),
             },
             PeerRpc::AddKeys(text) => encode(&keys.import_and_persist(&text)),
-            PeerRpc::ActivateKey(number) => encode(&keys.activate_and_persist(number)),
-            PeerRpc::RotateKeys => encode(&Box::pin(self.rotate()).await),
+            PeerRpc::ActivateKey(key_id) => encode(&keys.activate_and_persist(key_id)),
+            PeerRpc::RotateKeys => encode(&Box::pin(self.rotate_keys_as_leader()).await),
             PeerRpc::InconsistentNodes => encode(&self.inner.inconsistent_nodes()),
             PeerRpc::UnreachableVoters => encode(&self.inner.unreachable_voters()),
             PeerRpc::RollbackCheck(request) => {
@@ -227,21 +227,21 @@ impl Store {
     /// Returns the voters that this node can exchange messages with, including itself.
     async fn reachable_voters(&self) -> Result<BTreeSet<u64>, Status> {
         let Inner {
-            node,
+            local_id,
             peers,
-            timeouts: timing,
+            timeouts,
             ..
         } = &*self.inner;
-        let mut others = self.election_state().await?.nodes();
-        others.remove(node);
+        let mut others = self.election_state().await?.into_nodes();
+        others.remove(local_id);
         let reachable: BTreeMap<u64, ()> = peers
-            .broadcast(&others, &PeerRpc::Ping, timing.election_max, |_| false)
+            .broadcast(&others, &PeerRpc::Ping, timeouts.election_max, |_| false)
             .await;
-        Ok(reachable.into_keys().chain([*node]).collect())
+        Ok(reachable.into_keys().chain([*local_id]).collect())
     }
 
     async fn election_state(&self) -> Result<ElectionState, Status> {
-        let election_state = ElectionState::read(&self.inner.raft, &self.inner.reader).await;
+        let election_state = ElectionState::read(&self.inner.raft, &self.inner.log_reader).await;
         election_state.ok_or_else(stopped)
     }
 
@@ -258,7 +258,7 @@ impl Store {
         &self,
         request: &RollbackCheckRequest,
     ) -> Result<RollbackCheckResponse, Status> {
-        let position = NodePosition::read(&self.inner.raft, &self.inner.reader).await;
+        let position = NodePosition::read(&self.inner.raft, &self.inner.log_reader).await;
         let position = position.ok_or_else(stopped)?;
         if let Some(acked) = request
             .acked
@@ -269,10 +269,10 @@ impl Store {
             let witness =
                 witness.map_or_else(|| request.from.to_string(), |peer| peer.name.clone());
             let reason = rollback_check::outdated_reason(&witness, &acked, &position);
-            let (raft, stop_rx) = (self.inner.raft.clone(), self.inner.stop_tx.clone());
+            let (raft, stop_tx) = (self.inner.raft.clone(), self.inner.stop_tx.clone());
             // Do not make the requester wait for this node to stop.
             tokio::spawn(async move {
-                supervisor::stop(&raft, &stop_rx, StopReason::Outdated(reason)).await
+                supervisor::stop(&raft, &stop_tx, StopReason::Outdated(reason)).await
             });
         }
         Ok(RollbackCheckResponse {

@@ -54,12 +54,12 @@ impl Store {
     /// See [`Store::propose`]. Returns [`Error::Rejected`] if the backup is not fully staged.
     pub async fn restore(&self, restore: Restore) -> Result<Committed, Error> {
         let now: Timestamp = self.inner.reserve.now();
-        let before = self.linearizable().await?.epoch().max(restore.epoch);
+        let previous_epoch = self.linearizable().await?.epoch().max(restore.epoch);
         let epoch = u64::try_from(now.as_second()).unwrap_or_default();
         let step = RestoreStep::Install {
             restore: restore.id,
             parts: restore.parts,
-            epoch: epoch.max(before + 1),
+            epoch: epoch.max(previous_epoch + 1),
             after: restore.revision,
             keep: restore.keep,
             note: format!(

@@ -10,7 +10,7 @@ use crate::disk::codec;
 use crate::error::OpenError;
 use crate::handle::Store;
 use crate::raft::types::{Entry, LogId, Peer};
-use crate::sim::simulated::SimMachine;
+use crate::sim::simulated::SimHost;
 use crate::state::digest::Digest;
 
 /// A log id: term, leader and index. One term can have several successive leaders, in order of
@@ -87,9 +87,9 @@ impl Store {
     pub async fn open_simulated(
         config: StoreConfig,
         transport: PeerTransport,
-        machine: &SimMachine,
+        host: &SimHost,
     ) -> Result<Self, OpenError> {
-        Self::open_with_env(config, Some(transport), machine.env()).await
+        Self::open_with_env(config, Some(transport), host.env()).await
     }
 
     /// Handles a peer RPC addressed to node `target`.
@@ -99,7 +99,7 @@ impl Store {
     pub async fn handle_rpc(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, RpcError> {
         let response = self.service().handle(target, call).await;
         response.map_err(|status| RpcError::Rejected {
-            peer: self.inner.node.to_string(),
+            peer: self.inner.local_id.to_string(),
             reason: status.message().to_owned(),
         })
     }
@@ -123,10 +123,10 @@ impl Store {
     /// Returns the node's current state.
     pub fn probe(&self) -> NodeProbe {
         let metrics: RaftMetrics<u64, Peer> = self.inner.raft.metrics().borrow().clone();
-        let log = self.inner.reader.pointers();
+        let log = self.inner.log_reader.pointers();
         let vote = log.vote.unwrap_or(metrics.vote);
         NodeProbe {
-            node: self.inner.node,
+            node: self.inner.local_id,
             term: vote.leader_id.term,
             voted_for: vote.leader_id.node_id,
             vote_granted: vote.committed,
@@ -134,7 +134,7 @@ impl Store {
             is_leader: metrics.state == ServerState::Leader
                 && metrics.vote == vote
                 && vote.committed
-                && vote.leader_id.node_id == self.inner.node,
+                && vote.leader_id.node_id == self.inner.local_id,
             last: log.last.as_ref().map(position),
             committed: log.committed.as_ref().map(position),
             applied: metrics.last_applied.as_ref().map(position),
@@ -151,7 +151,7 @@ impl Store {
 
     /// Returns the node's log entries from index `from` on.
     pub fn entries(&self, from: u64) -> Vec<EntrySummary> {
-        let entries = self.inner.reader.entries_from(from);
+        let entries = self.inner.log_reader.entries_from(from);
         entries.iter().map(summarize).collect()
     }
 }

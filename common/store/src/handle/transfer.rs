@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::cluster::peer::rpc::PeerRpc;
 use crate::error::Error;
 use crate::handle::Store;
-use crate::handle::forward::peer;
+use crate::handle::forward::to_peer;
 use crate::raft::types::Raft;
 
 /// Whether this leader is paused for a transfer. Clones share state.
@@ -61,8 +61,8 @@ impl Store {
     ///   not elected. In the last case, any node may be the leader.
     pub async fn transfer_leader(&self, target: u64) -> Result<(), Error> {
         let _guard = self.lock_reconfig().await?;
-        let (this, timeouts) = (self.inner.node, self.inner.timeouts);
-        if target == this {
+        let (local_id, timeouts) = (self.inner.local_id, self.inner.timeouts);
+        if target == local_id {
             return Ok(());
         }
         let mut members = self.inner.members.clone();
@@ -79,10 +79,13 @@ impl Store {
         // one election timeout later.
         sleep(timeouts.election_max + timeouts.heartbeat / 4).await;
         let elected = async {
-            let other = members.wait_for(|now| now.leader.is_some_and(|leader| leader != this));
-            other.await.is_ok_and(|now| now.leader == Some(target))
+            let new_leader = members
+                .wait_for(|membership| membership.leader.is_some_and(|leader| leader != local_id));
+            new_leader
+                .await
+                .is_ok_and(|membership| membership.leader == Some(target))
         };
-        let member = peer(&member);
+        let member = to_peer(&member);
         let request = self.inner.peers.call(target, &member, PeerRpc::TimeoutNow);
         let time_limit = timeouts.election_max * 4;
         // Only the election result matters, because the response may be lost.
@@ -109,10 +112,10 @@ impl Store {
     /// Waits until `target` has replicated this leader's whole log.
     async fn wait_until_caught_up(&self, target: u64, time_limit: Duration) -> Result<(), Error> {
         let mut metrics = self.inner.raft.data_metrics();
-        let caught_up = metrics.wait_for(|now| {
-            let replicated = now.replication.as_ref();
+        let caught_up = metrics.wait_for(|metrics| {
+            let replicated = metrics.replication.as_ref();
             let matched = replicated.and_then(|nodes| nodes.get(&target).copied().flatten());
-            matched.is_some() && matched.map(|id| id.index) >= now.last_log.map(|id| id.index)
+            matched.is_some() && matched.map(|id| id.index) >= metrics.last_log.map(|id| id.index)
         });
         match timeout_at(Instant::now() + time_limit, caught_up).await {
             Ok(Ok(_)) => Ok(()),

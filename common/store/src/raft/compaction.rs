@@ -21,10 +21,10 @@ const SAMPLE_INTERVAL_BYTES: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct LogSizeTracker {
     /// Bytes applied since startup.
-    total: usize,
-    /// Value of `total` when the last snapshot started.
-    covered: usize,
-    /// Sampled log indexes, each with the value of `total` before it.
+    total_bytes: usize,
+    /// Value of `total_bytes` when the last snapshot started.
+    bytes_at_last_snapshot: usize,
+    /// Sampled log indexes, each with the value of `total_bytes` before it.
     samples: VecDeque<(u64, usize)>,
     due: watch::Sender<CompactionDue>,
 }
@@ -41,7 +41,7 @@ pub(crate) struct CompactionDue {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Purge {
     /// Last entry that the snapshot covers.
-    covered: u64,
+    snapshot_index: u64,
     /// Last entry to purge.
     to: u64,
 }
@@ -50,26 +50,26 @@ impl LogSizeTracker {
     /// Records an applied entry with `bytes` bytes of commands.
     pub(crate) fn add(&mut self, index: u64, bytes: usize) {
         let newest = self.samples.back();
-        if newest.is_none_or(|(_, before)| self.total - before >= SAMPLE_INTERVAL_BYTES) {
-            self.samples.push_back((index, self.total));
+        if newest.is_none_or(|(_, before)| self.total_bytes - before >= SAMPLE_INTERVAL_BYTES) {
+            self.samples.push_back((index, self.total_bytes));
         }
-        self.total += bytes;
-        if self.total - self.covered > SNAPSHOT_THRESHOLD_BYTES {
-            self.covered = self.total;
+        self.total_bytes += bytes;
+        if self.total_bytes - self.bytes_at_last_snapshot > SNAPSHOT_THRESHOLD_BYTES {
+            self.bytes_at_last_snapshot = self.total_bytes;
             self.due.send_modify(|due| due.snapshots += 1);
         }
     }
 
-    /// Records the start of a snapshot that covers all entries up to index `covered`.
-    pub(crate) fn on_snapshot(&mut self, covered: u64) {
-        self.covered = self.total;
-        let old = |(_, before): &(u64, usize)| self.total - before >= RETAINED_BYTES;
-        let mut first = None;
-        while let Some((index, _)) = self.samples.pop_front_if(|sample| old(sample)) {
-            first = Some(index);
+    /// Records the start of a snapshot that covers all entries up to `snapshot_index`.
+    pub(crate) fn on_snapshot(&mut self, snapshot_index: u64) {
+        self.bytes_at_last_snapshot = self.total_bytes;
+        let is_expired = |(_, before): &(u64, usize)| self.total_bytes - before >= RETAINED_BYTES;
+        let mut first_retained = None;
+        while let Some((index, _)) = self.samples.pop_front_if(|sample| is_expired(sample)) {
+            first_retained = Some(index);
         }
-        if let Some(to) = first.and_then(|first| first.checked_sub(1)) {
-            let purge = Some(Purge { covered, to });
+        if let Some(to) = first_retained.and_then(|first_retained| first_retained.checked_sub(1)) {
+            let purge = Some(Purge { snapshot_index, to });
             self.due.send_modify(|due| due.purge = purge);
         }
     }
@@ -82,24 +82,24 @@ impl LogSizeTracker {
 
 /// Triggers snapshots and purges as they are requested. Exits when the state machine is dropped.
 pub(crate) async fn run(raft: Raft, mut due: watch::Receiver<CompactionDue>) {
-    let mut done = CompactionDue::default();
+    let mut handled = CompactionDue::default();
     while due.changed().await.is_ok() {
         let requested = *due.borrow_and_update();
         // These calls fail only if Raft has stopped.
-        if requested.snapshots != done.snapshots && raft.trigger().snapshot().await.is_err() {
+        if requested.snapshots != handled.snapshots && raft.trigger().snapshot().await.is_err() {
             return;
         }
-        if let Some(purge) = requested.purge.filter(|_| requested.purge != done.purge) {
+        if let Some(purge) = requested.purge.filter(|_| requested.purge != handled.purge) {
             let mut metrics = raft.metrics();
-            let covered = metrics.wait_for(|now| {
-                let snapshot = now.snapshot.map(|last| last.index);
-                snapshot >= Some(purge.covered)
+            let snapshot_taken = metrics.wait_for(|metrics| {
+                let snapshot = metrics.snapshot.map(|last| last.index);
+                snapshot >= Some(purge.snapshot_index)
             });
-            if covered.await.is_err() || raft.trigger().purge_log(purge.to).await.is_err() {
+            if snapshot_taken.await.is_err() || raft.trigger().purge_log(purge.to).await.is_err() {
                 return;
             }
         }
-        done = requested;
+        handled = requested;
     }
 }
 
@@ -140,7 +140,7 @@ mod tests {
         tracker.on_snapshot(50);
         // Entries 19 to 50 are 32 MiB.
         let purge = Purge {
-            covered: 50,
+            snapshot_index: 50,
             to: 18,
         };
         assert_eq!(due.borrow().purge, Some(purge));

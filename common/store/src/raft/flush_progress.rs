@@ -82,8 +82,8 @@ impl FlushProgress {
     }
 
     /// Updates the voter sets. Early acks are allowed only if every set has more than one voter.
-    pub(crate) fn set_voters(&self, sets: &[BTreeSet<u64>]) {
-        let has_peers = !sets.is_empty() && sets.iter().all(|voters| voters.len() > 1);
+    pub(crate) fn set_voters(&self, voter_sets: &[BTreeSet<u64>]) {
+        let has_peers = !voter_sets.is_empty() && voter_sets.iter().all(|voters| voters.len() > 1);
         self.has_peers.store(has_peers, Ordering::Release);
     }
 
@@ -114,7 +114,7 @@ impl FlushProgress {
     }
 
     /// Waits until the entry at `index` is durable. Returns `false` if the disk fails first.
-    pub(crate) async fn wait(&self, index: u64) -> bool {
+    pub(crate) async fn wait_until_durable(&self, index: u64) -> bool {
         let mut progress = self.progress.subscribe();
         let done = progress.wait_for(|progress| progress.next > index || progress.failed);
         done.await.is_ok_and(|progress| progress.next > index)
@@ -128,15 +128,18 @@ mod tests {
     #[tokio::test]
     async fn wait_resolves_when_entry_is_durable_or_disk_fails() {
         let progress = FlushProgress::new(5);
-        assert!(progress.wait(4).await);
+        assert!(progress.wait_until_durable(4).await);
         let (waiter, later) = (progress.clone(), progress.clone());
-        let seven = tokio::spawn(async move { waiter.wait(7).await });
-        let nine = tokio::spawn(async move { later.wait(9).await });
+        let seven = tokio::spawn(async move { waiter.wait_until_durable(7).await });
+        let nine = tokio::spawn(async move { later.wait_until_durable(9).await });
         progress.advance(8);
         assert!(seven.await.unwrap());
         progress.fail();
         assert!(!nine.await.unwrap());
-        assert!(progress.wait(7).await, "durable entries must stay durable");
+        assert!(
+            progress.wait_until_durable(7).await,
+            "durable entries must stay durable"
+        );
     }
 
     #[test]

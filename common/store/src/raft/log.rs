@@ -33,7 +33,7 @@ const PURGE_BATCH_ENTRIES: u64 = 128;
 /// The Raft log of one node. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
-    node: u64,
+    local_id: u64,
     writer: DiskWriter,
     disk: Arc<dyn Disk>,
     snapshots: Arc<SnapshotStore>,
@@ -50,12 +50,12 @@ pub(crate) struct LogReader {
 }
 
 impl LogStore {
-    /// Creates the log of `node` on a disk that has been opened and scanned.
+    /// Creates the log of node `local_id` on a disk that has been opened and scanned.
     ///
     /// # Errors
     /// Returns `InvalidData` if the scanned state is inconsistent.
     pub(crate) fn new(
-        node: u64,
+        local_id: u64,
         disk: Arc<dyn Disk>,
         scan: &LogScan,
         writer: DiskWriter,
@@ -67,7 +67,7 @@ impl LogStore {
         let mut last = purged;
         if let Some(range) = &scan.indexes {
             if *range.start() > next {
-                return Err(invalid(format!(
+                return Err(invalid_data(format!(
                     "the log starts at {} instead of {next}",
                     range.start()
                 )));
@@ -84,13 +84,13 @@ impl LogStore {
         let end = last.map_or(0, |id| id.index + 1);
         let synced = decode_slot(scan.synced.as_ref(), "synced")?.unwrap_or(0);
         if end < synced {
-            return Err(invalid(format!(
+            return Err(invalid_data(format!(
                 "the log ends before entry {end}, but entries before {synced} were acknowledged"
             )));
         }
         let tail = Tail {
             vote: decode_slot(scan.vote.as_ref(), "vote")?
-                .map(|vote| uncommit_own_vote(vote, node)),
+                .map(|vote| uncommit_own_vote(vote, local_id)),
             committed: decode_slot(scan.committed.as_ref(), "committed")?,
             purged,
             last,
@@ -100,7 +100,7 @@ impl LogStore {
             ..Tail::default()
         };
         Ok(Self {
-            node,
+            local_id,
             writer,
             disk,
             snapshots,
@@ -302,7 +302,7 @@ impl RaftLogStorage<Types> for LogStore {
                         .set_voters(membership.get_joint_config());
                 }
             }
-            let early = tail.can_ack_early(self.node, &entries);
+            let early = tail.can_ack_early(self.local_id, &entries);
             for entry in entries {
                 let index = entry.log_id.index;
                 let record = codec::encode(&entry).map_err(|error| {
@@ -355,7 +355,7 @@ impl RaftLogStorage<Types> for LogStore {
         let failed = |error: &dyn std::fmt::Display| {
             storage_error(ErrorSubject::Log(log_id), ErrorVerb::Delete, error)
         };
-        let before = match log_id.index.checked_sub(1) {
+        let previous_entry = match log_id.index.checked_sub(1) {
             Some(index) => self
                 .log_reader()
                 .try_get_log_entries(index..=index)
@@ -374,7 +374,7 @@ impl RaftLogStorage<Types> for LogStore {
             for index in log_id.index..tail.indexes().end {
                 tail.evict(index);
             }
-            tail.last = before.map(|entry| entry.log_id).or(tail.purged);
+            tail.last = previous_entry.map(|entry| entry.log_id).or(tail.purged);
             tail.flush_progress
                 .reset(tail.flush_progress.next_index().min(log_id.index));
             if truncates_membership {
@@ -451,12 +451,12 @@ pub(crate) fn last_purged(scan: &LogScan) -> io::Result<Option<LogId>> {
 /// openraft would otherwise resume leadership in the same term. The node may have replicated
 /// entries that it then lost, and would reuse their log ids. With an uncommitted vote, it must win
 /// a new term first. No other node depends on this flag.
-fn uncommit_own_vote(mut vote: Vote, node: u64) -> Vote {
+fn uncommit_own_vote(mut vote: Vote, local_id: u64) -> Vote {
     #[cfg(feature = "mutants")]
     if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::LeaderSurvivesRestart) {
         return vote;
     }
-    vote.committed &= vote.leader_id.node_id != node;
+    vote.committed &= vote.leader_id.node_id != local_id;
     vote
 }
 
@@ -473,12 +473,13 @@ fn read_entry(disk: &dyn Disk, index: u64) -> io::Result<Option<Entry>> {
     let Some(record) = disk.read(index)? else {
         return Ok(None);
     };
-    let entry: Entry = codec::decode(&record)
-        .map_err(|error| invalid(format!("record {index} is not a valid log entry: {error}")))?;
+    let entry: Entry = codec::decode(&record).map_err(|error| {
+        invalid_data(format!("record {index} is not a valid log entry: {error}"))
+    })?;
     if entry.log_id.index == index {
         Ok(Some(entry))
     } else {
-        Err(invalid(format!(
+        Err(invalid_data(format!(
             "record {index} contains entry {}",
             entry.log_id
         )))
@@ -489,12 +490,13 @@ fn decode_slot<T: serde::de::DeserializeOwned>(
     bytes: Option<&Vec<u8>>,
     name: &str,
 ) -> io::Result<Option<T>> {
-    let decode =
-        |bytes: &Vec<u8>| codec::decode(bytes).map_err(|error| invalid(format!("{name}: {error}")));
+    let decode = |bytes: &Vec<u8>| {
+        codec::decode(bytes).map_err(|error| invalid_data(format!("{name}: {error}")))
+    };
     bytes.map(decode).transpose()
 }
 
-fn invalid(reason: String) -> io::Error {
+fn invalid_data(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 

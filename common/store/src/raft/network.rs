@@ -45,7 +45,7 @@ type AppendResult = Result<AppendEntriesResponse<u64>, RPCError<u64, Peer, RaftE
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     /// ID of this node.
-    pub(crate) this: u64,
+    pub(crate) local_id: u64,
     pub(crate) peers: Arc<Peers>,
     /// Votes and log ids that peers have acknowledged to this node.
     pub(crate) peer_acks: Arc<PeerAcks>,
@@ -70,7 +70,7 @@ impl RaftNetworkFactory<Types> for Network {
                 peer: node.clone(),
             },
             stream: None,
-            this: self.this,
+            local_id: self.local_id,
             peer_acks: Arc::clone(&self.peer_acks),
             background: None,
             flush_progress: self.flush_progress.clone(),
@@ -87,7 +87,7 @@ pub(crate) struct PeerNetwork {
     link: Link,
     /// Stream for all appends except large ones.
     stream: Option<AppendStream>,
-    this: u64,
+    local_id: u64,
     peer_acks: Arc<PeerAcks>,
     background: Option<BackgroundAppend>,
     flush_progress: FlushProgress,
@@ -100,7 +100,7 @@ pub(crate) struct PeerNetwork {
 #[derive(Debug)]
 struct BackgroundAppend {
     vote: Vote,
-    previous: Option<LogId>,
+    prev_log_id: Option<LogId>,
     last: LogId,
     /// Holds a single task, which is aborted on drop.
     task: JoinSet<AppendResult>,
@@ -138,7 +138,7 @@ impl PeerNetwork {
     async fn check_and_record_ack(
         &self,
         vote: Vote,
-        previous: Option<LogId>,
+        prev_log_id: Option<LogId>,
         last: Option<LogId>,
         response: &AppendEntriesResponse<u64>,
     ) -> Result<(), RPCError<u64, Peer, RaftError<u64>>> {
@@ -149,7 +149,7 @@ impl PeerNetwork {
                 self.peer_acks.record(target, vote, *last);
             }
             AppendEntriesResponse::Conflict => {
-                if let Some(acked) = self.peer_acks.contradicted(target, vote, previous) {
+                if let Some(acked) = self.peer_acks.contradicted(target, vote, prev_log_id) {
                     return Err(self.report_log_reversion(acked).await);
                 }
             }
@@ -169,7 +169,7 @@ impl PeerNetwork {
         let last = acked.last.map(|last| last.index);
         tracing::error!(peer = %peer.name, ?last, "peer has lost entries that it acknowledged; ignoring its response");
         let request = RollbackCheckRequest {
-            from: self.this,
+            from: self.local_id,
             acked: Some(acked),
         };
         // If this fails, the peer's next response triggers another attempt.
@@ -211,7 +211,7 @@ impl PeerNetwork {
         };
         let is_retry = |background: &BackgroundAppend| {
             background.vote == rpc.vote
-                && background.previous == rpc.prev_log_id
+                && background.prev_log_id == rpc.prev_log_id
                 && background.last.index <= last.index
         };
         if self.background.as_ref().is_some_and(is_retry) {
@@ -221,12 +221,12 @@ impl PeerNetwork {
         if rpc.entries.iter().map(entry_size).sum::<usize>() <= LARGE_APPEND_BYTES {
             return self.append(&rpc).await;
         }
-        let (vote, previous, link) = (rpc.vote, rpc.prev_log_id, self.link.clone());
+        let (vote, prev_log_id, link) = (rpc.vote, rpc.prev_log_id, self.link.clone());
         let mut task = JoinSet::new();
         task.spawn(async move { link.append(rpc).await });
         self.background = Some(BackgroundAppend {
             vote,
-            previous,
+            prev_log_id,
             last,
             task,
         });
@@ -246,13 +246,13 @@ impl RaftNetwork<Types> for PeerNetwork {
         }
         let last = rpc.entries.last().map(|entry| entry.log_id);
         let last = last.or(rpc.prev_log_id);
-        let (vote, previous) = (rpc.vote, rpc.prev_log_id);
+        let (vote, prev_log_id) = (rpc.vote, rpc.prev_log_id);
         #[cfg(feature = "mutants")]
         if let Some(response) = self.stale_ack(last) {
             return Ok(response);
         }
         let response = self.send(rpc).await?;
-        self.check_and_record_ack(vote, previous, last, &response)
+        self.check_and_record_ack(vote, prev_log_id, last, &response)
             .await?;
         #[cfg(feature = "mutants")]
         self.record_ack(last, &response);
@@ -263,7 +263,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         // On this response openraft may count both this node and the peer, so the entries must be
         // on both disks.
         match last {
-            Some(last) if !self.flush_progress.wait(last.index).await => {
+            Some(last) if !self.flush_progress.wait_until_durable(last.index).await => {
                 Err(network_error(&"the local disk failed"))
             }
             _ => Ok(response),

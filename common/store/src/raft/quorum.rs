@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 /// Returns whether more than half of each voter set satisfies `predicate`. An empty set always
 /// does.
-pub(crate) fn majority(sets: &[BTreeSet<u64>], predicate: impl Fn(u64) -> bool) -> bool {
-    sets.iter().all(|voters| {
+pub(crate) fn has_majority(voter_sets: &[BTreeSet<u64>], predicate: impl Fn(u64) -> bool) -> bool {
+    voter_sets.iter().all(|voters| {
         let matching = voters.iter().filter(|id| predicate(**id));
         voters.is_empty() || matching.count() * 2 > voters.len()
     })
@@ -18,9 +18,9 @@ mod tests {
     #[test]
     fn joint_consensus_needs_majority_of_each_set() {
         let (old, new) = (BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4, 5]));
-        let sets = [old, new];
-        assert!(majority(&sets, |id| id != 1 && id != 5));
-        assert!(!majority(&sets, |id| id <= 3));
-        assert!(!majority(&[[1, 2].into()], |id| id == 1));
+        let voter_sets = [old, new];
+        assert!(has_majority(&voter_sets, |id| id != 1 && id != 5));
+        assert!(!has_majority(&voter_sets, |id| id <= 3));
+        assert!(!has_majority(&[[1, 2].into()], |id| id == 1));
     }
 }

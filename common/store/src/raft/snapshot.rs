@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::disk::encryption::StoreKeys;
 use crate::disk::fs::StoreDir;
 use crate::raft::snapshot::format::{load, write};
-use crate::raft::snapshot::framing::invalid;
+use crate::raft::snapshot::framing::invalid_data;
 use crate::raft::types::{LogId, SnapshotMeta};
 use crate::sim::failpoint;
 
@@ -60,7 +60,7 @@ impl SnapshotStore {
             dir.remove(name)?;
         }
         names.retain(|name| !name.ends_with(TEMP_SUFFIX));
-        let exists = |name: &str| names.iter().any(|exists| exists == name);
+        let exists = |name: &str| names.iter().any(|listed| listed == name);
         let mut loaded = if exists(CURRENT_FILE) {
             Some(load(&*dir, CURRENT_FILE, &keys)?)
         } else {
@@ -119,7 +119,7 @@ impl SnapshotStore {
         };
         let (actual, data) = load(&*self.dir, &name, &self.keys)?;
         if actual.last_log_id != meta.last_log_id {
-            return Err(invalid("the snapshot does not match its metadata"));
+            return Err(invalid_data("the snapshot does not match its metadata"));
         }
         self.dir.open(&name)?.sync()?;
         self.publish(&name, meta)?;

@@ -38,7 +38,7 @@ struct WatchUpdates {
     replaced: bool,
     batches: Vec<Arc<Batch>>,
     /// Discard history before this revision.
-    compact: Revision,
+    compact_before: Revision,
 }
 
 /// Applies committed entries and publishes the resulting state.
@@ -70,7 +70,7 @@ impl StateMachine {
         keys: StoreKeys,
         simulated: bool,
     ) -> Self {
-        let mut machine = Self {
+        let mut state_machine = Self {
             state: State::default(),
             last_applied: None,
             membership: StoredMembership::default(),
@@ -83,9 +83,9 @@ impl StateMachine {
             simulated,
         };
         if let Some((meta, data)) = loaded {
-            machine.replace(&meta, data);
+            state_machine.replace(&meta, data);
         }
-        machine
+        state_machine
     }
 
     /// Subscribes to the number of applied entries.
@@ -118,7 +118,7 @@ impl StateMachine {
             Effect::None => {}
             Effect::Batch(batch) => updates.batches.push(Arc::new(*batch)),
             Effect::Compact(before, batch) => {
-                updates.compact = updates.compact.max(before);
+                updates.compact_before = updates.compact_before.max(before);
                 updates.batches.extend(batch.map(|batch| Arc::new(*batch)));
             }
             Effect::Replaced => {
@@ -189,8 +189,8 @@ impl RaftStateMachine<Types> for StateMachine {
         } else {
             self.watch_hub.publish(self.view(), updates.batches);
         }
-        if updates.compact > Revision::ZERO {
-            self.watch_hub.compact(updates.compact);
+        if updates.compact_before > Revision::ZERO {
+            self.watch_hub.compact(updates.compact_before);
         }
         self.publish_applied();
         Ok(replies)
@@ -199,7 +199,7 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         self.log_size
             .on_snapshot(self.last_applied.map_or(0, |id| id.index));
-        let last = self
+        let snapshot_id = self
             .last_applied
             .map_or_else(|| "none".to_owned(), |id| id.to_string());
         SnapshotBuilder {
@@ -208,7 +208,7 @@ impl RaftStateMachine<Types> for StateMachine {
             meta: SnapshotMeta {
                 last_log_id: self.last_applied,
                 last_membership: self.membership.clone(),
-                snapshot_id: last,
+                snapshot_id,
             },
             snapshots: Arc::clone(&self.snapshots),
             applied: self.subscribe_applied(),

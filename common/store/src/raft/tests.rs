@@ -32,19 +32,19 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         .unwrap();
         let snapshots = Arc::new(snapshots);
         let log = LogStore::new(0, disk, &scan, writer, Arc::clone(&snapshots), false).unwrap();
-        let machine = StateMachine::new(
+        let state_machine = StateMachine::new(
             snapshots,
             loaded,
             WatchHub::new(RetentionLimits {
-                batches: 16,
-                bytes: 1 << 20,
-                age: None,
+                max_batches: 16,
+                max_bytes: 1 << 20,
+                max_age: None,
             }),
             log.flush_progress(),
             StoreKeys::from_secret([7; 32]),
             false,
         );
-        Ok((dir, log, machine))
+        Ok((dir, log, state_machine))
     }
 }
 
@@ -63,26 +63,27 @@ async fn snapshot_waits_for_disk_space_until_store_stops() {
     let keys = StoreKeys::from_secret([7; 32]);
     let (snapshots, _) = SnapshotStore::open(Arc::new(disk.clone()), None, keys.clone()).unwrap();
     let limits = RetentionLimits {
-        batches: 1,
-        bytes: 1,
-        age: None,
+        max_batches: 1,
+        max_bytes: 1,
+        max_age: None,
     };
     let (watch_hub, progress) = (
         WatchHub::new(limits),
         crate::raft::flush_progress::FlushProgress::default(),
     );
-    let mut machine = StateMachine::new(Arc::new(snapshots), None, watch_hub, progress, keys, true);
+    let mut state_machine =
+        StateMachine::new(Arc::new(snapshots), None, watch_hub, progress, keys, true);
     let mut tasks = tokio::task::JoinSet::new();
     disk.set_full(true);
-    let mut builder = machine.get_snapshot_builder().await;
+    let mut builder = state_machine.get_snapshot_builder().await;
     tasks.spawn(async move { builder.build_snapshot().await.is_ok() });
     let joined = tokio::time::timeout(Duration::from_secs(60), tasks.join_next());
     assert!(joined.await.is_err());
     disk.set_full(false);
     assert!(tasks.join_next().await.unwrap().unwrap());
     disk.set_full(true);
-    let mut builder = machine.get_snapshot_builder().await;
-    drop(machine);
+    let mut builder = state_machine.get_snapshot_builder().await;
+    drop(state_machine);
     assert!(builder.build_snapshot().await.is_err());
 }
 

@@ -33,17 +33,17 @@ pub enum Mutant {
 }
 
 thread_local! {
-    static PRESENT: Cell<Option<Mutant>> = const { Cell::new(None) };
+    static INJECTED: Cell<Option<Mutant>> = const { Cell::new(None) };
 }
 
 /// Injects a bug into all code on the current thread. `None` removes it.
 pub fn inject(mutant: Option<Mutant>) {
-    PRESENT.set(mutant);
+    INJECTED.set(mutant);
 }
 
 /// Returns whether `mutant` is injected.
 pub(crate) fn is_active(mutant: Mutant) -> bool {
-    PRESENT.get() == Some(mutant)
+    INJECTED.get() == Some(mutant)
 }
 
 /// Implements [`Mutant::AppliesDifferently`] by occasionally dropping a resource.

@@ -31,10 +31,10 @@ pub fn seed(seed: u64) {
 /// A simulated host with a log disk, a snapshot directory and a wall clock. Outlives the stores
 /// opened on it. Clones share state.
 #[derive(Clone, Debug)]
-pub struct SimMachine(Arc<SimMachineState>);
+pub struct SimHost(Arc<SimHostState>);
 
 #[derive(Debug)]
-struct SimMachineState {
+struct SimHostState {
     log: Arc<SimLog>,
     dir: SimDir,
     clock: AtomicI64,
@@ -44,16 +44,16 @@ struct SimMachineState {
 
 /// A copy of a host's disks as they would be after a power loss.
 #[derive(Clone, Debug)]
-pub struct MachineImage {
+pub struct HostImage {
     log: LogImage,
     dir: SimDir,
 }
 
-impl SimMachine {
+impl SimHost {
     /// Creates an empty host. `seed` determines what it loses in a crash.
     pub fn new(seed: u64) -> Self {
         let random = Arc::new(Mutex::new(SmallRng::seed_from_u64(seed)));
-        Self(Arc::new(SimMachineState {
+        Self(Arc::new(SimHostState {
             log: Arc::new(SimLog::new(Arc::clone(&random))),
             dir: SimDir::new(random),
             clock: AtomicI64::new(0),
@@ -104,19 +104,19 @@ impl SimMachine {
 
     /// Returns whether the disk is full.
     pub fn is_full(&self) -> bool {
-        self.0.log.full()
+        self.0.log.is_full()
     }
 
     /// Returns a copy of the disks.
-    pub fn image(&self) -> MachineImage {
-        MachineImage {
+    pub fn image(&self) -> HostImage {
+        HostImage {
             log: self.0.log.image(),
             dir: self.0.dir.after_power_loss(),
         }
     }
 
     /// Replaces the disks with `image`. Stop the store first.
-    pub fn restore(&self, image: &MachineImage) {
+    pub fn restore(&self, image: &HostImage) {
         self.0.log.restore(&image.log);
         self.0.dir.restore(&image.dir);
     }
@@ -133,8 +133,8 @@ impl SimMachine {
     }
 
     /// Returns the number of log syncs so far.
-    pub fn syncs(&self) -> u64 {
-        self.0.log.syncs()
+    pub fn sync_count(&self) -> u64 {
+        self.0.log.sync_count()
     }
 
     /// Returns the durable entries from index `from` on.
@@ -167,7 +167,7 @@ impl SimMachine {
     }
 }
 
-impl StoreEnv for SimMachine {
+impl StoreEnv for SimHost {
     fn open_log(&self) -> Result<(Arc<dyn Disk>, LogScan), OpenError> {
         self.0.log.open().map_err(|error| OpenError::Corrupt {
             path: "log".into(),
@@ -184,7 +184,7 @@ impl StoreEnv for SimMachine {
     }
 
     fn free_bytes(&self) -> Option<u64> {
-        let full = self.0.log.full() || self.0.low_space.load(Ordering::Relaxed);
+        let full = self.0.log.is_full() || self.0.low_space.load(Ordering::Relaxed);
         Some(if full { 0 } else { u64::MAX })
     }
 

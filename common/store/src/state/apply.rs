@@ -148,7 +148,7 @@ fn propose(
             committed,
         });
     }
-    let found = check_preconditions(state, proposal)?;
+    let existing = check_preconditions(state, proposal)?;
     // Nothing below can fail.
     let stamp = Stamp {
         revision: state.revision.next(),
@@ -157,7 +157,7 @@ fn propose(
     let mut changes = Vec::new();
     let mut outcomes = Vec::with_capacity(proposal.changes.len());
     let mut entries = Vec::new();
-    for ((position, change), before) in (0..).zip(&proposal.changes).zip(found) {
+    for ((position, change), before) in (0..).zip(&proposal.changes).zip(existing) {
         let (outcome, after) = evaluate_change(before.as_ref(), change, stamp, position);
         outcomes.push(outcome);
         if outcome == Outcome::Unchanged {

@@ -59,12 +59,12 @@ impl AuditRecord {
     }
 
     /// Sets [`AuditRecord::chain`] from the previous record's chain hash.
-    fn with_chain_hash(mut self, before: &Digest) -> Self {
-        self.chain = self.chain_hash(before);
+    fn with_chain_hash(mut self, previous_hash: &Digest) -> Self {
+        self.chain = self.chain_hash(previous_hash);
         self
     }
 
-    fn chain_hash(&self, before: &Digest) -> Digest {
+    fn chain_hash(&self, previous_hash: &Digest) -> Digest {
         let contents = (
             self.revision,
             self.time,
@@ -76,7 +76,7 @@ impl AuditRecord {
         // These types always encode. If encoding did fail, the hash would match no valid record.
         let encoded = postcard::to_extend(&contents, Vec::with_capacity(TYPICAL_RECORD_BYTES))
             .unwrap_or_default();
-        Digest::from_parts(&[before.as_bytes(), &encoded])
+        Digest::from_parts(&[previous_hash.as_bytes(), &encoded])
     }
 }
 
@@ -88,15 +88,16 @@ pub struct BrokenChain {
     pub revision: Revision,
 }
 
-/// Verifies the hash chain of `records`. `before` is the chain hash that precedes the first record.
+/// Verifies the hash chain of `records`. `chain_start` is the chain hash that precedes the first
+/// record.
 ///
 /// # Errors
 /// Returns [`BrokenChain`] with the first record that fails verification.
 pub fn verify<'a>(
-    before: Digest,
+    chain_start: Digest,
     records: impl IntoIterator<Item = &'a AuditRecord>,
 ) -> Result<(), BrokenChain> {
-    let mut chain = before;
+    let mut chain = chain_start;
     for record in records {
         if record.chain_hash(&chain) != record.chain {
             return Err(BrokenChain {
@@ -113,35 +114,36 @@ pub fn verify<'a>(
 pub struct AuditLog {
     records: Vector<Arc<AuditRecord>>,
     /// Chain hash that precedes the oldest record.
-    before: Digest,
-    changes: usize,
+    chain_start: Digest,
+    change_count: usize,
 }
 
 impl AuditLog {
-    /// Creates an empty log that continues from the chain hash `before`, for loading a snapshot.
-    pub(crate) fn starting_at(before: Digest) -> Self {
+    /// Creates an empty log that continues from the chain hash `chain_start`, for loading a
+    /// snapshot.
+    pub(crate) fn starting_at(chain_start: Digest) -> Self {
         Self {
-            before,
+            chain_start,
             ..Self::default()
         }
     }
 
     /// Computes the record's chain hash and appends it.
     pub(crate) fn append(&mut self, record: AuditRecord) {
-        let before = self.head();
-        self.push(Arc::new(record.with_chain_hash(&before)));
+        let previous_hash = self.head();
+        self.push(Arc::new(record.with_chain_hash(&previous_hash)));
     }
 
     /// Appends a record that already has its chain hash.
     pub(crate) fn push(&mut self, record: Arc<AuditRecord>) {
-        self.changes += weight(&record);
+        self.change_count += weight(&record);
         self.records.push_back(record);
-        while self.changes > MAX_RETAINED_CHANGES && self.records.len() > 1 {
+        while self.change_count > MAX_RETAINED_CHANGES && self.records.len() > 1 {
             let Some(oldest) = self.records.pop_front() else {
                 break;
             };
-            self.changes -= weight(&oldest);
-            self.before = oldest.chain;
+            self.change_count -= weight(&oldest);
+            self.chain_start = oldest.chain;
         }
     }
 
@@ -149,12 +151,12 @@ impl AuditLog {
     pub fn head(&self) -> Digest {
         self.records
             .last()
-            .map_or(self.before, |record| record.chain)
+            .map_or(self.chain_start, |record| record.chain)
     }
 
     /// Returns the chain hash that precedes the oldest retained record.
-    pub fn before(&self) -> Digest {
-        self.before
+    pub fn chain_start(&self) -> Digest {
+        self.chain_start
     }
 
     /// Returns all retained records, oldest first.
@@ -199,9 +201,9 @@ mod tests {
     #[test]
     fn tampering_breaks_chain_at_altered_record() {
         let log = audit_log(5, 2);
-        let good: Vec<AuditRecord> = log.records().map(|record| (**record).clone()).collect();
-        assert_eq!(verify(log.before(), &good), Ok(()));
-        assert_eq!(good.last().unwrap().chain, log.head());
+        let intact: Vec<AuditRecord> = log.records().map(|record| (**record).clone()).collect();
+        assert_eq!(verify(log.chain_start(), &intact), Ok(()));
+        assert_eq!(intact.last().unwrap().chain, log.head());
         type Alter = fn(&mut Vec<AuditRecord>);
         let alterations: [Alter; 5] = [
             |records| records[2].by = "eve".into(),
@@ -211,9 +213,9 @@ mod tests {
             |records| records[2].chain = Digest::default(),
         ];
         for alter in alterations {
-            let mut bad = good.clone();
-            alter(&mut bad);
-            let broken = verify(log.before(), &bad).unwrap_err();
+            let mut tampered = intact.clone();
+            alter(&mut tampered);
+            let broken = verify(log.chain_start(), &tampered).unwrap_err();
             assert!((3..=4).contains(&broken.revision.0), "{broken:?}");
         }
     }
@@ -230,8 +232,11 @@ mod tests {
     fn log_still_verifies_after_dropping_oldest_records() {
         let log = audit_log(60, MAX_RETAINED_CHANGES / 20);
         assert_eq!(log.records().count(), 20);
-        assert_ne!(log.before(), Digest::default());
-        assert_eq!(verify(log.before(), log.records().map(Arc::as_ref)), Ok(()));
+        assert_ne!(log.chain_start(), Digest::default());
+        assert_eq!(
+            verify(log.chain_start(), log.records().map(Arc::as_ref)),
+            Ok(())
+        );
         assert!(verify(Digest::default(), log.records().map(Arc::as_ref)).is_err());
     }
 }

@@ -57,12 +57,12 @@ pub(crate) struct CachedResult {
 
 /// The most recent keys and their results. Cloning is cheap because clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct IdempotencyKeys {
+pub(crate) struct IdempotencyCache {
     results: OrdMap<Arc<str>, (u64, CachedResult)>,
     order: OrdMap<u64, Arc<str>>,
 }
 
-impl IdempotencyKeys {
+impl IdempotencyCache {
     /// Returns the result of an earlier write with this key.
     ///
     /// # Errors
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn key_returns_first_result_and_rejects_different_request() {
-        let mut cache = IdempotencyKeys::default();
+        let mut cache = IdempotencyCache::default();
         cache.insert(&idempotency_key("a", "one"), &committed(7));
         assert_eq!(
             cache.find(&idempotency_key("a", "one")),
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn oldest_key_is_evicted_first() {
-        let mut cache = IdempotencyKeys::default();
+        let mut cache = IdempotencyCache::default();
         for number in 0..=MAX_KEYS {
             cache.insert(
                 &idempotency_key(&format!("k{number}"), "one"),
@@ -169,7 +169,7 @@ mod tests {
             Ok(Some(committed(1)))
         );
         assert_eq!(cache.iter().count(), MAX_KEYS);
-        let mut copy = IdempotencyKeys::default();
+        let mut copy = IdempotencyCache::default();
         cache.iter().cloned().for_each(|result| copy.push(result));
         assert_eq!(
             copy.iter().collect::<Vec<_>>(),

@@ -31,15 +31,15 @@ impl ResourceSet {
         let hash = ResourceHash::new(&resource, &content);
         self.sum.add(hash);
         let entry = HashedResource { resource, hash };
-        if let Some(before) = self.entries.insert(entry) {
-            self.sum.subtract(before.hash);
+        if let Some(previous) = self.entries.insert(entry) {
+            self.sum.subtract(previous.hash);
         }
         content
     }
 
     pub(crate) fn remove(&mut self, key: &ResourceKey) {
-        if let Some(before) = self.entries.remove(key) {
-            self.sum.subtract(before.hash);
+        if let Some(previous) = self.entries.remove(key) {
+            self.sum.subtract(previous.hash);
         }
     }
 
@@ -78,22 +78,22 @@ impl Borrow<ResourceKey> for HashedResource {
 }
 
 impl PartialEq for HashedResource {
-    fn eq(&self, second: &Self) -> bool {
-        self.resource.key == second.resource.key
+    fn eq(&self, other: &Self) -> bool {
+        self.resource.key == other.resource.key
     }
 }
 
 impl Eq for HashedResource {}
 
 impl PartialOrd for HashedResource {
-    fn partial_cmp(&self, second: &Self) -> Option<Ordering> {
-        Some(self.cmp(second))
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
 impl Ord for HashedResource {
-    fn cmp(&self, second: &Self) -> Ordering {
-        self.resource.key.cmp(&second.resource.key)
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.resource.key.cmp(&other.resource.key)
     }
 }
 
@@ -140,14 +140,14 @@ mod tests {
             resources.sum()
         };
         let plain = (*resource("a", "1")).clone();
-        let mut others = vec![plain.clone(); 5];
-        others[0].key.mesh = "default".into();
-        others[1].labels.insert("a", "b");
-        others[2].spec = "2".into();
-        others[3].created.revision.0 = 1;
-        others[4].modified.time += jiff::SignedDuration::from_nanos(1);
-        for second in others {
-            assert_ne!(sum(plain.clone()), sum(second.clone()), "{second:?}");
+        let mut variants = vec![plain.clone(); 5];
+        variants[0].key.mesh = "default".into();
+        variants[1].labels.insert("a", "b");
+        variants[2].spec = "2".into();
+        variants[3].created.revision.0 = 1;
+        variants[4].modified.time += jiff::SignedDuration::from_nanos(1);
+        for variant in variants {
+            assert_ne!(sum(plain.clone()), sum(variant.clone()), "{variant:?}");
         }
     }
 }

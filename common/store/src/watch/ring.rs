@@ -16,11 +16,11 @@ use crate::watch::user_history::UserHistory;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RetentionLimits {
     /// Maximum number of batches. At least 1.
-    pub(crate) batches: usize,
+    pub(crate) max_batches: usize,
     /// Approximate maximum size of the resources, in bytes.
-    pub(crate) bytes: usize,
+    pub(crate) max_bytes: usize,
     /// Maximum time between the oldest and the newest batch, by the proposers' clocks.
-    pub(crate) age: Option<Duration>,
+    pub(crate) max_age: Option<Duration>,
 }
 
 /// Retained batches, in the form that is saved in snapshots.
@@ -87,7 +87,7 @@ impl Ring {
             .for_each(|batch| self.push(batch));
         // If the limits have shrunk, there may be a gap between the older batches and the window.
         if let Some(since) = history.user_batches_since
-            && self.user_history.oldest().next() == first
+            && self.user_history.oldest_revision().next() == first
         {
             let mut user_history = UserHistory::since(since);
             for batch in history
@@ -118,17 +118,17 @@ impl Ring {
         RetainedBatches {
             recent: self.batches.iter().cloned().collect(),
             user_batches: self.user_history.to_vec(),
-            user_batches_since: Some(self.user_history.oldest()),
+            user_batches_since: Some(self.user_history.oldest_revision()),
         }
     }
 
     /// Returns the batch that follows `revision`, if it is retained.
-    pub(super) fn after(&self, revision: Revision) -> Option<&Arc<Batch>> {
+    pub(super) fn batch_after(&self, revision: Revision) -> Option<&Arc<Batch>> {
         self.batches.get(self.offset(revision)?)
     }
 
     /// Returns the oldest readable revision, given the newest `view`.
-    pub(super) fn oldest(&self, view: &View) -> Revision {
+    pub(super) fn oldest_revision(&self, view: &View) -> Revision {
         let first = self.batches.front();
         first.map_or_else(|| view.revision(), |batch| Revision(batch.revision.0 - 1))
     }
@@ -148,7 +148,7 @@ impl Ring {
     pub(super) fn user_view_at(&self, view: &View, revision: Revision) -> Option<View> {
         self.view_at(view, revision).or_else(|| {
             let first = self.batches.front()?;
-            let oldest = self.view_at(view, self.oldest(view))?;
+            let oldest = self.view_at(view, self.oldest_revision(view))?;
             let older = revision < first.revision;
             older.then(|| self.user_history.view_at(&oldest, revision))?
         })
@@ -168,7 +168,7 @@ impl Ring {
     pub(super) fn oldest_user_revision(&self, view: &View) -> Revision {
         match self.batches.is_empty() {
             true => view.revision(),
-            false => self.user_history.oldest(),
+            false => self.user_history.oldest_revision(),
         }
     }
 
@@ -181,9 +181,9 @@ impl Ring {
 
     fn exceeds_limits(&self, newest: Timestamp) -> bool {
         let oldest = self.batches.front();
-        self.batches.len() > self.limits.batches.max(1)
-            || self.bytes + self.user_history.bytes() > self.limits.bytes
-            || oldest.is_some_and(|oldest| is_expired(oldest, newest, self.limits.age))
+        self.batches.len() > self.limits.max_batches.max(1)
+            || self.bytes + self.user_history.bytes() > self.limits.max_bytes
+            || oldest.is_some_and(|oldest| is_expired(oldest, newest, self.limits.max_age))
     }
 
     fn pop(&mut self) -> Option<(Arc<Batch>, usize)> {

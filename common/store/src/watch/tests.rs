@@ -6,9 +6,9 @@ use crate::state::State;
 fn hub(batches: usize, bytes: usize) -> WatchHub {
     let age = None;
     WatchHub::new(RetentionLimits {
-        batches,
-        bytes,
-        age,
+        max_batches: batches,
+        max_bytes: bytes,
+        max_age: age,
     })
 }
 
@@ -143,9 +143,9 @@ fn watcher_continues_across_replacement_with_history() {
 #[test]
 fn batches_are_evicted_by_age() {
     let hub = WatchHub::new(RetentionLimits {
-        batches: 100,
-        bytes: usize::MAX,
-        age: Some(Duration::from_secs(10)),
+        max_batches: 100,
+        max_bytes: usize::MAX,
+        max_age: Some(Duration::from_secs(10)),
     });
     for (revision, second) in [(1, 0), (2, 8), (3, 15), (4, 18)] {
         let mut batch = batch(revision);

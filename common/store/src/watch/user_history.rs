@@ -33,7 +33,7 @@ impl UserHistory {
     }
 
     /// Returns the revision after which the history is complete.
-    pub(super) fn oldest(&self) -> Revision {
+    pub(super) fn oldest_revision(&self) -> Revision {
         self.since
     }
 
@@ -63,9 +63,9 @@ impl UserHistory {
             self.batches.push_back((batch, size));
         }
         while self.batches.front().is_some_and(|(oldest, _)| {
-            self.batches.len() > limits.batches
-                || self.bytes > limits.bytes / 2
-                || is_expired(oldest, now, limits.age)
+            self.batches.len() > limits.max_batches
+                || self.bytes > limits.max_bytes / 2
+                || is_expired(oldest, now, limits.max_age)
         }) {
             self.pop();
         }

@@ -95,9 +95,9 @@ async fn acknowledged_writes_survive_leader_crash() {
     })
     .await;
     println!("new leader {next} after {:?}", crashed.elapsed());
-    let at = survivor.linearizable().await.unwrap().revision();
+    let revision = survivor.linearizable().await.unwrap().revision();
     eventually("more writes", async || {
-        (survivor.view().revision() > Revision(at.0 + 30)).then_some(())
+        (survivor.view().revision() > Revision(revision.0 + 30)).then_some(())
     })
     .await;
     done.store(true, Ordering::Relaxed);
@@ -119,9 +119,9 @@ async fn acknowledged_writes_survive_leader_crash() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lagging_node_receives_snapshot() {
     let mut cluster = Cluster::start(3, |config| {
-        config.snapshot_every = 20;
-        config.snapshot_keep = 2;
-        config.ring = 8;
+        config.snapshot_interval_entries = 20;
+        config.snapshot_retained_entries = 2;
+        config.history_max_batches = 8;
     })
     .await;
     let lagging = cluster.follower().await;
@@ -199,7 +199,7 @@ async fn cluster_restart_preserves_data() {
 /// A node with corrupt data recovers by restarting empty with a new ID and being added again.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_corrupt_data_rejoins_with_new_id() {
-    let mut cluster = Cluster::start(3, |config| config.snapshot_every = 20).await;
+    let mut cluster = Cluster::start(3, |config| config.snapshot_interval_entries = 20).await;
     for number in 0..50 {
         write_with_retry(&cluster.store(0), put(&format!("r{number}"), "1")).await;
     }
@@ -220,8 +220,8 @@ async fn node_with_corrupt_data_rejoins_with_new_id() {
     torii_store::disk::quarantine::quarantine_data(&config).unwrap();
     cluster.start_node(corrupted).await;
     let fresh = cluster.store(corrupted);
-    let id = fresh.members().borrow().this;
-    assert_ne!(id, config.node);
+    let id = fresh.members().borrow().local_id;
+    assert_ne!(id, config.node_id);
     assert_eq!(fresh.view().revision(), Revision::ZERO);
     let member = Member {
         id,

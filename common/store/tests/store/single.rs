@@ -43,8 +43,8 @@ async fn acknowledged_writes_survive_restart() {
 async fn restart_from_snapshot_restores_state_and_detects_corruption() {
     let dir = tempfile::tempdir().unwrap();
     let small = |config: &mut torii_store::StoreConfig| {
-        config.snapshot_every = 20;
-        config.snapshot_keep = 3;
+        config.snapshot_interval_entries = 20;
+        config.snapshot_retained_entries = 3;
     };
     let snapshot = dir.path().join("snapshots/current.snapshot");
     let store = open_single(dir.path(), small).await.unwrap();
@@ -128,7 +128,7 @@ async fn conflicts_rejections_and_noop_writes_keep_revision() {
 #[tokio::test]
 async fn watchers_see_each_revision_once_and_slow_watcher_gets_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open_single(dir.path(), |config| config.ring = 16)
+    let store = open_single(dir.path(), |config| config.history_max_batches = 16)
         .await
         .unwrap();
     let mut slow = store.watch(Revision::ZERO);
@@ -136,16 +136,16 @@ async fn watchers_see_each_revision_once_and_slow_watcher_gets_snapshot() {
         .map(|_| {
             let mut watch = store.watch(Revision::ZERO);
             tokio::spawn(async move {
-                let mut seen = Revision::ZERO;
-                while seen < Revision(100) {
+                let mut last_revision = Revision::ZERO;
+                while last_revision < Revision(100) {
                     match watch.next().await.unwrap() {
                         StoreEvent::Batch(batch) => {
-                            assert_eq!(batch.revision, seen.next());
-                            seen = batch.revision;
+                            assert_eq!(batch.revision, last_revision.next());
+                            last_revision = batch.revision;
                         }
                         StoreEvent::Snapshot(view) => {
-                            assert!(view.revision() > seen);
-                            seen = view.revision();
+                            assert!(view.revision() > last_revision);
+                            last_revision = view.revision();
                         }
                     }
                 }
@@ -179,9 +179,9 @@ async fn watchers_see_each_revision_once_and_slow_watcher_gets_snapshot() {
 async fn retained_revisions_are_readable_after_restart() {
     let dir = tempfile::tempdir().unwrap();
     let small = |config: &mut torii_store::StoreConfig| {
-        config.ring = 30;
-        config.snapshot_every = 20;
-        config.snapshot_keep = 3;
+        config.history_max_batches = 30;
+        config.snapshot_interval_entries = 20;
+        config.snapshot_retained_entries = 3;
     };
     let store = open_single(dir.path(), small).await.unwrap();
     for number in 1..=95 {

@@ -26,13 +26,13 @@ pub struct Bounds {
     /// Length of the shortest inputs, in bytes.
     pub length: usize,
     /// Maximum peak memory per input byte, in bytes.
-    pub peak: u64,
+    pub peak_per_byte: u64,
     /// Maximum total allocation per input byte, in bytes.
-    pub allocated: u64,
+    pub allocated_per_byte: u64,
     /// Maximum length of an error message, in bytes.
-    pub error_bytes: usize,
+    pub max_error_bytes: usize,
     /// Whether to also measure CPU time, which catches costs that allocations do not show.
-    pub time: bool,
+    pub measure_time: bool,
 }
 
 impl Bounds {
@@ -57,12 +57,13 @@ impl Bounds {
                 let mut error_bytes = 0;
                 let info = measure(|| error_bytes = read(input));
                 let length = input.as_ref().len() as u64;
-                if let Some(failure) = self.exceeded(length, &info, previous, error_bytes) {
+                if let Some(failure) = self.check_allocations(length, &info, previous, error_bytes)
+                {
                     failures.push(format!("{shape}: {length} bytes: {failure}"));
                 }
                 previous = Some(info.bytes_total);
             }
-            if self.time {
+            if self.measure_time {
                 let [short, _, long] = inputs.each_ref().map(|input| cpu_times(|| read(input)));
                 // A sample can be too short or too long. Compare the median short time with the
                 // minimum long time, so that one outlier cannot fail the test.
@@ -78,7 +79,7 @@ impl Bounds {
         assert!(failures.is_empty(), "{parser}:\n{}", failures.join("\n"));
     }
 
-    fn exceeded(
+    fn check_allocations(
         &self,
         length: u64,
         info: &AllocationInfo,
@@ -88,10 +89,10 @@ impl Bounds {
         let growth_limit = previous.map_or(u64::MAX, |previous| {
             (previous as f64 * MAX_ALLOCATION_GROWTH) as u64 + 64 * 1024
         });
-        let limit = growth_limit.min(self.allocated * length + 4096);
+        let limit = growth_limit.min(self.allocated_per_byte * length + 4096);
         let within = info.bytes_total <= limit
-            && info.bytes_max <= self.peak * length + 4096
-            && error_bytes <= self.error_bytes;
+            && info.bytes_max <= self.peak_per_byte * length + 4096
+            && error_bytes <= self.max_error_bytes;
         (!within).then(|| {
             format!(
                 "{} bytes allocated (limit {limit}), {} bytes peak, {error_bytes} bytes of errors",

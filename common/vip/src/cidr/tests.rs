@@ -5,12 +5,12 @@ fn at(seconds: i64) -> Timestamp {
     Timestamp::from_second(1_800_000_000 + seconds).unwrap()
 }
 
-fn ranges(text: &str) -> VipCidrs {
+fn cidrs(text: &str) -> VipCidrs {
     VipCidrs::parse(text.split(',')).unwrap()
 }
 
-fn networks(ranges: &ActiveVipCidrs) -> String {
-    let networks = ranges.networks().map(|network| network.to_string());
+fn networks(active: &ActiveVipCidrs) -> String {
+    let networks = active.networks().map(|network| network.to_string());
     networks.collect::<Vec<_>>().join(" ")
 }
 
@@ -24,7 +24,7 @@ fn invalid_cidr_is_rejected_with_reason() {
         "250.0.0.0/8",
         "10.9.0.0/16,fd00:240::/64",
     ] {
-        assert_eq!(ranges(valid).to_string(), valid);
+        assert_eq!(cidrs(valid).to_string(), valid);
     }
     for (invalid, reason) in [
         ("", "not in CIDR notation"),
@@ -48,20 +48,20 @@ fn invalid_cidr_is_rejected_with_reason() {
         let error = VipCidrs::parse(invalid.split(',')).unwrap_err().to_string();
         assert!(error.contains(reason), "{error}");
     }
-    assert_eq!(ranges("10.9.8.0/24").capacity(), 127);
-    assert_eq!(ranges("10.0.0.0/8").capacity(), 127 * 65_536);
+    assert_eq!(cidrs("10.9.8.0/24").capacity(), 127);
+    assert_eq!(cidrs("10.0.0.0/8").capacity(), 127 * 65_536);
 }
 
 #[test]
 fn previous_cidr_stays_active_for_one_hour_plus_ttl() {
     let shared = ActiveVipCidrs::default();
     assert_eq!(networks(&shared), "240.0.0.0/8 244.0.0.0/8");
-    let custom = shared.switch_to(ranges("10.9.0.0/16"), true, at(0));
+    let custom = shared.switch_to(cidrs("10.9.0.0/16"), true, at(0));
     assert_eq!(networks(&custom), "10.9.0.0/16 240.0.0.0/8 244.0.0.0/8");
     assert_eq!(custom.next_expiry(), Some(at(3_630)));
     // Restarting with the same configuration changes nothing.
     assert_eq!(custom.switch_to(custom.configured(), true, at(60)), custom);
-    let other = custom.switch_to(ranges("10.8.0.0/16"), true, at(600));
+    let other = custom.switch_to(cidrs("10.8.0.0/16"), true, at(600));
     assert_eq!(
         networks(&other.without_expired(at(3_629))),
         "10.8.0.0/16 10.9.0.0/16 240.0.0.0/8 244.0.0.0/8"
@@ -76,7 +76,7 @@ fn previous_cidr_stays_active_for_one_hour_plus_ttl() {
     assert_eq!(back.without_expired(at(10_000)), shared);
     // A new zone has no VIPs that clients could have cached.
     assert_eq!(
-        networks(&shared.switch_to(ranges("10.9.0.0/16"), false, at(0))),
+        networks(&shared.switch_to(cidrs("10.9.0.0/16"), false, at(0))),
         "10.9.0.0/16"
     );
 }
@@ -84,7 +84,7 @@ fn previous_cidr_stays_active_for_one_hour_plus_ttl() {
 #[test]
 fn cidrs_round_trip_through_resource() {
     let active =
-        ActiveVipCidrs::default().switch_to(ranges("10.9.0.0/16,fd00:240::/64"), true, at(0));
+        ActiveVipCidrs::default().switch_to(cidrs("10.9.0.0/16,fd00:240::/64"), true, at(0));
     assert_eq!(
         ActiveVipCidrs::from_resource(Some(&active.to_resource())),
         active
@@ -121,7 +121,7 @@ fn hostname_gets_vip_in_configured_cidr() {
 
     let mut active = ActiveVipCidrs::default();
     let mut configure = |leases: &mut VipLeases, custom: &str, now| {
-        active = active.switch_to(ranges(custom), true, now);
+        active = active.switch_to(cidrs(custom), true, now);
         assert!(leases.apply(&ActiveVipCidrs::key(), Some(&active.to_resource())));
         active.allocator()
     };
@@ -175,17 +175,17 @@ fn ipv6_vip_embeds_ipv4_vip() {
     let active = ActiveVipCidrs::default();
     let v4 = Ipv4Addr::new(240, 215, 12, 185);
     assert_eq!(active.to_v6(v4).next(), None);
-    let first = active.switch_to(ranges("fd00:240::/64"), true, at(0));
+    let first = active.switch_to(cidrs("fd00:240::/64"), true, at(0));
     assert_eq!(networks(&first), "240.0.0.0/8 fd00:240::/64 244.0.0.0/8");
     assert_eq!(
         (first.configured(), first.allocator()),
-        (ranges("fd00:240::/64"), VipAllocator::ZONE_FALLBACK)
+        (cidrs("fd00:240::/64"), VipAllocator::ZONE_FALLBACK)
     );
     let v6: Ipv6Addr = "fd00:240::f0d7:cb9".parse().unwrap();
     assert_eq!(first.to_v6(v4).collect::<Vec<_>>(), [v6]);
     assert_eq!(first.to_v4(v6), Some(v4));
     assert_eq!(first.to_v4("fd00:241::f0d7:cb9".parse().unwrap()), None);
-    let second = first.switch_to(ranges("fd00:241::/96"), true, at(0));
+    let second = first.switch_to(cidrs("fd00:241::/96"), true, at(0));
     let both: Vec<_> = second.to_v6(v4).map(|vip| vip.to_string()).collect();
     assert_eq!(both, ["fd00:241::f0d7:cb9", "fd00:240::f0d7:cb9"]);
     assert_eq!(second.advertised_v6(v4), second.to_v6(v4).next());

@@ -40,13 +40,13 @@ enum Event {
     Depose,
 }
 
-type Used = BTreeSet<Arc<str>>;
+type Hostnames = BTreeSet<Arc<str>>;
 
 #[derive(Default)]
 struct Zone {
-    used: Used,
+    used: Hostnames,
     /// Hostnames in use in any zone, as last received from the global control plane.
-    global_names: Used,
+    global_names: Hostnames,
     /// Copies of the global leases, and the zone's own leases.
     leases: VipLeases,
     partitioned_since: Option<Timestamp>,
@@ -57,9 +57,9 @@ struct Zone {
 struct Simulation {
     now: Timestamp,
     leases: VipLeases,
-    used: [Used; ZONES],
+    used: [Hostnames; ZONES],
     zones: [Zone; ZONES],
-    backup: Option<(VipLeases, [Used; ZONES])>,
+    backup: Option<(VipLeases, [Hostnames; ZONES])>,
     /// The leases as the deposed leader saw them.
     stale: Option<VipLeases>,
 }
@@ -124,11 +124,11 @@ impl Simulation {
                 used.clone_from(&zone.used);
             }
         }
-        let all: Used = self.used.iter().flatten().cloned().collect();
+        let all: Hostnames = self.used.iter().flatten().cloned().collect();
         // A deposed leader proposes a plan from its stale state before the current leader does.
-        for seen in self.stale.take().into_iter().chain([self.leases.clone()]) {
-            let plan = seen.plan(VipAllocator::Global, &all, self.now);
-            self.commit(&seen, plan);
+        for observed in self.stale.take().into_iter().chain([self.leases.clone()]) {
+            let plan = observed.plan(VipAllocator::Global, &all, self.now);
+            self.commit(&observed, plan);
         }
         let plan = self.leases.plan(VipAllocator::Global, &all, self.now);
         self.commit(&self.leases.clone(), plan);
@@ -140,10 +140,12 @@ impl Simulation {
         }
     }
 
-    /// Commits like the store does: atomically, and only if no affected lease differs from `seen`.
-    fn commit(&mut self, seen: &VipLeases, plan: VipAllocationPlan) {
-        let same = |address| seen.by_address.get(address) == self.leases.by_address.get(address);
-        if plan.changes.keys().all(same) {
+    /// Commits like the store does: atomically, and only if no affected lease differs from
+    /// `observed`.
+    fn commit(&mut self, observed: &VipLeases, plan: VipAllocationPlan) {
+        let is_unchanged =
+            |address| observed.by_address.get(address) == self.leases.by_address.get(address);
+        if plan.changes.keys().all(is_unchanged) {
             for (address, lease) in plan.changes {
                 self.leases.put(address, lease);
             }
@@ -152,7 +154,7 @@ impl Simulation {
 }
 
 impl Zone {
-    fn sync_from(&mut self, global: &VipLeases, global_names: &Used) {
+    fn sync_from(&mut self, global: &VipLeases, global_names: &Hostnames) {
         let copies = self.leases.iter().map(|(address, _)| address);
         let copies = copies.filter(|address| VipAllocator::Global.can_allocate(*address));
         for address in copies.collect::<Vec<_>>() {
@@ -166,7 +168,7 @@ impl Zone {
 
     /// Allocates the VIPs that the global control plane has not, then resolves every hostname.
     fn reconcile(&mut self, now: Timestamp) {
-        let names: Used = self.global_names.union(&self.used).cloned().collect();
+        let names: Hostnames = self.global_names.union(&self.used).cloned().collect();
         let zone_only = names
             .iter()
             .filter(|name| !self.leases.is_served_by_global(name));

@@ -86,7 +86,7 @@ fn returning_hostname_keeps_its_vip() {
 fn unused_hostname_lingers_for_one_hour() {
     let mut leases = VipLeases::default();
     let lingering = |leases: &VipLeases| -> Vec<String> {
-        let names = leases.lingering();
+        let names = leases.lingering_names();
         names.map(ToString::to_string).collect()
     };
     let empty: Vec<String> = Vec::new();

@@ -4,7 +4,7 @@ use super::*;
 use crate::hostname_table::ConflictReason;
 
 /// Returns one line per target in the hostname table of `mesh`.
-fn lines(sources: &HostnameSources, mesh: &str) -> Vec<String> {
+fn table_lines(sources: &HostnameSources, mesh: &str) -> Vec<String> {
     let table = sources.hostname_table(mesh);
     let names = table.names().iter();
     let lines = names.flat_map(|(name, hostname)| {
@@ -75,7 +75,7 @@ conf:
 fn table_lists_all_hostname_kinds_with_ports() {
     let sources = parse_sources(RESOURCES);
     assert_eq!(
-        lines(&sources, "default"),
+        table_lines(&sources, "default"),
         [
             "default.mesh:8080 MeshGateway other/xgw",
             "internal.xgw.other.mesh:8081 MeshGateway other/xgw",
@@ -88,7 +88,7 @@ fn table_lists_all_hostname_kinds_with_ports() {
         ]
     );
     // An empty mesh has only the cross-mesh hostnames.
-    assert_eq!(lines(&sources, "empty").len(), 2);
+    assert_eq!(table_lines(&sources, "empty").len(), 2);
     let names = sources.names();
     assert_eq!(names.len(), 6);
     assert!(names.contains("web_a.mesh") && !names.contains("web.a.mesh"));
@@ -157,7 +157,7 @@ fn exact_service_name_wins_and_collisions_are_reported() {
         sources.add_instance("default", &service_tags(service), 80);
     }
     assert_eq!(
-        lines(&sources, "default"),
+        table_lines(&sources, "default"),
         [
             "a.b.mesh:80 service a.b",
             "a_b.mesh:80 service a_b",
@@ -227,7 +227,7 @@ fn virtual_outbound_without_hostnames_is_reported() {
         message.starts_with("VirtualOutbound by-version: generates no hostname for any selected service, for example "),
         "{message}"
     );
-    assert!(message.contains("no tag release"), "{message}");
+    assert!(message.contains("tag release is missing"), "{message}");
     let other = RESOURCES.replace("{{.version}}", "{{.version | lower}}");
     assert!(conflict_messages(&other)[0].contains("use only plain parameters"));
 }
@@ -240,7 +240,7 @@ fn virtual_outbound_hostname_lingers_after_last_instance() {
         .split("---")
         .filter(|document| !document.contains("Dataplane"));
     let mut sources = parse_sources(&rules.collect::<Vec<_>>().join("---"));
-    let before = lines(&sources, "default");
+    let before = table_lines(&sources, "default");
     let lease = |name: &str| crate::VipLease {
         name: Arc::from(name),
         unused_since: None,
@@ -252,11 +252,11 @@ fn virtual_outbound_hostname_lingers_after_last_instance() {
         leases.put([240, 1, 1, host].into(), Some(lease(name)));
         sources.add_lingering(&Arc::from(name), &leases);
     }
-    let after = lines(&sources, "default");
+    let after = table_lines(&sources, "default");
     let new: Vec<_> = after.iter().filter(|line| !before.contains(line)).collect();
     assert_eq!(new, ["web_a.virtual:81 service web_a (removed)"]);
     assert!(
-        !lines(&sources, "other")
+        !table_lines(&sources, "other")
             .iter()
             .any(|line| line.contains("virtual")),
         "the hostname belongs to another mesh"
@@ -266,7 +266,7 @@ fn virtual_outbound_hostname_lingers_after_last_instance() {
     for service in ["web_b", "web_c"] {
         sources.add_removed_service(&Arc::from(service), &leases);
     }
-    let now = lines(&sources, "default");
+    let now = table_lines(&sources, "default");
     let new: Vec<_> = now.iter().filter(|line| !after.contains(line)).collect();
     assert_eq!(new, ["web_b.virtual:81 service web_b (removed)"]);
 }
@@ -278,7 +278,7 @@ fn localhost_is_never_mesh_hostname() {
         .replace("Default.Mesh", "LocalHost")
         .replace(".virtual", ".localhost");
     let sources = parse_sources(&documents);
-    let (names, after) = (sources.names(), lines(&sources, "default"));
+    let (names, after) = (sources.names(), table_lines(&sources, "default"));
     let all = format!("{names:?} {after:?}");
     assert!(!all.contains("localhost"), "{all}");
     assert!(names.contains("payments.mesh"));

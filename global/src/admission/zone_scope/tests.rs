@@ -94,7 +94,7 @@ impl Fixture {
             number: 1,
             ..Connection::default()
         };
-        self.shared.connected(zone, connection);
+        self.shared.record_connect(zone, connection);
     }
 
     /// Returns the dependent changes of restricting a Mesh or Secret to `zones`.
@@ -141,7 +141,7 @@ async fn mesh_cannot_be_removed_from_zone_with_proxies_or_disconnected_zone() {
         reason.contains("zone west") && reason.contains("web-1"),
         "{reason}"
     );
-    fixture.shared.disconnected("north", 1, "gone");
+    fixture.shared.record_disconnect("north", 1, "gone");
     let [reason] = &fixture.rejection_reasons("Mesh", "m", "east,west")[..] else {
         panic!("expected exactly one reason")
     };
@@ -164,7 +164,7 @@ async fn secret_cannot_be_removed_from_zones_that_need_it() {
         panic!("expected exactly one reason")
     };
     assert!(reason.contains("edge-1"), "{reason}");
-    fixture.shared.disconnected("west", 1, "gone");
+    fixture.shared.record_disconnect("west", 1, "gone");
     assert_eq!(fixture.rejection_reasons("Secret", "site", "east").len(), 1);
     assert!(
         fixture
@@ -220,7 +220,11 @@ advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: we
         panic!("{ingress:?}")
     };
     let spec = kuma::ZoneIngress::decode(spec.clone()).unwrap();
-    let meshes: Vec<_> = spec.available_services.iter().map(|it| &it.mesh).collect();
+    let meshes: Vec<_> = spec
+        .available_services
+        .iter()
+        .map(|service| &service.mesh)
+        .collect();
     assert_eq!(meshes, ["n"]);
     fixture.store.shutdown().await;
 }
@@ -268,7 +272,11 @@ advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: we
             panic!("{change:?}")
         };
         let spec = kuma::ZoneIngress::decode(spec.clone()).unwrap();
-        let remaining: Vec<_> = spec.available_services.iter().map(|it| &it.mesh).collect();
+        let remaining: Vec<_> = spec
+            .available_services
+            .iter()
+            .map(|service| &service.mesh)
+            .collect();
         assert_eq!(remaining, ["open"], "by {}", mesh.key);
     }
     fixture.store.shutdown().await;

@@ -61,7 +61,7 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
     );
     let view = store.view();
     assert_eq!(secret(&view, CA_KEY), Some(new.key_pem().into_bytes()));
-    assert_eq!(secret(&view, NEXT_KEY), None);
+    assert_eq!(secret(&view, NEXT_CA_KEY), None);
     let reissue = ca_state::load(&view).unwrap();
     assert_eq!(reissue.clone().into_applied().issuer, new_name);
     assert_eq!(

@@ -58,8 +58,8 @@ fn unreported_zone_is_unknown() {
 #[test]
 fn partial_report_keeps_unlisted_proxies_and_advances_idle_ones() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    aggregate.report(
+    aggregate.record_connect("east", connection(1));
+    aggregate.apply_report(
         "east",
         report(
             4,
@@ -67,7 +67,7 @@ fn partial_report_keeps_unlisted_proxies_and_advances_idle_ones() {
             vec![proxy("default/a", 4, false), proxy("default/b", 4, false)],
         ),
     );
-    aggregate.report("east", report(5, false, vec![proxy("default/b", 4, true)]));
+    aggregate.apply_report("east", report(5, false, vec![proxy("default/b", 4, true)]));
     let zone = &aggregate.zones("n1", ["east"].into_iter())[0];
     assert_eq!(zone.revision, 5);
     assert_eq!(
@@ -83,9 +83,9 @@ fn partial_report_keeps_unlisted_proxies_and_advances_idle_ones() {
 #[test]
 fn proxies_of_disconnected_zone_are_unknown() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    aggregate.report("east", report(4, true, vec![proxy("default/a", 4, false)]));
-    assert!(aggregate.disconnected("east", 1, DISCONNECT));
+    aggregate.record_connect("east", connection(1));
+    aggregate.apply_report("east", report(4, true, vec![proxy("default/a", 4, false)]));
+    assert!(aggregate.record_disconnect("east", 1, DISCONNECT));
     let zone = &aggregate.zones("n1", ["east"].into_iter())[0];
     assert_eq!(zone.connected, Some(false));
     assert_eq!(zone.proxies[0].state, ProxyState::Unknown);
@@ -98,8 +98,8 @@ fn proxies_of_disconnected_zone_are_unknown() {
 #[test]
 fn latest_rejection_from_any_node_is_shown_until_zone_reconnects() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    aggregate.disconnected("east", 1, DISCONNECT);
+    aggregate.record_connect("east", connection(1));
+    aggregate.record_disconnect("east", 1, DISCONNECT);
     aggregate.apply_peer_status(NodeStatus {
         node: "n2".to_owned(),
         full: true,
@@ -119,7 +119,7 @@ fn latest_rejection_from_any_node_is_shown_until_zone_reconnects() {
         reason(&aggregate),
         "2027-01-15T08:01:00Z: its token is revoked"
     );
-    aggregate.connected("east", connection(2));
+    aggregate.record_connect("east", connection(2));
     assert_eq!(reason(&aggregate), "");
     assert!(
         !aggregate.record_rejection("east", DISCONNECT),
@@ -130,8 +130,8 @@ fn latest_rejection_from_any_node_is_shown_until_zone_reconnects() {
 #[test]
 fn newest_connection_wins_across_nodes() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    assert!(aggregate.disconnected("east", 1, DISCONNECT));
+    aggregate.record_connect("east", connection(1));
+    assert!(aggregate.record_disconnect("east", 1, DISCONNECT));
     aggregate.apply_peer_status(NodeStatus {
         node: "n2".to_owned(),
         full: true,
@@ -143,7 +143,7 @@ fn newest_connection_wins_across_nodes() {
         }],
     });
     assert_eq!(aggregate.zones("n1", ["east"].into_iter())[0].node, "n2");
-    aggregate.peer_lost("n2");
+    aggregate.record_peer_disconnect("n2");
     assert_eq!(
         aggregate.zones("n1", ["east"].into_iter())[0].connected,
         Some(false)
@@ -153,9 +153,9 @@ fn newest_connection_wins_across_nodes() {
 #[test]
 fn closing_older_connection_does_not_disconnect_zone() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    aggregate.connected("east", connection(2));
-    assert!(!aggregate.disconnected("east", 1, DISCONNECT));
+    aggregate.record_connect("east", connection(1));
+    aggregate.record_connect("east", connection(2));
+    assert!(!aggregate.record_disconnect("east", 1, DISCONNECT));
     assert_eq!(
         aggregate.zones("n1", ["east"].into_iter())[0].connected,
         Some(true)
@@ -165,8 +165,8 @@ fn closing_older_connection_does_not_disconnect_zone() {
 #[test]
 fn lower_revision_after_restore_is_reported() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    aggregate.report(
+    aggregate.record_connect("east", connection(1));
+    aggregate.apply_report(
         "east",
         report(90, true, vec![proxy("default/a", 90, false)]),
     );
@@ -174,7 +174,7 @@ fn lower_revision_after_restore_is_reported() {
         epoch: 2,
         ..report(4, false, Vec::new())
     };
-    aggregate.report("east", restored);
+    aggregate.apply_report("east", restored);
     let zone = &aggregate.zones("n1", ["east"].into_iter())[0];
     assert_eq!((zone.epoch, zone.revision), (2, 4));
     assert_eq!(
@@ -186,7 +186,7 @@ fn lower_revision_after_restore_is_reported() {
 #[test]
 fn zone_without_reports_shows_version_from_connection() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
+    aggregate.record_connect("east", connection(1));
     assert_eq!(
         aggregate.zones("n1", ["east"].into_iter())[0].version,
         "1.2.3"
@@ -196,7 +196,7 @@ fn zone_without_reports_shows_version_from_connection() {
 #[test]
 fn nack_is_reported_as_problem_until_ack() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
+    aggregate.record_connect("east", connection(1));
     aggregate.record_nack("east", "MeshGateway", "disk full");
     let (_, reported) = aggregate.local_changes_since(0);
     assert!(
@@ -225,15 +225,15 @@ fn nack_is_reported_as_problem_until_ack() {
 #[test]
 fn peers_receive_only_changed_zones() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    aggregate.connected("west", connection(2));
+    aggregate.record_connect("east", connection(1));
+    aggregate.record_connect("west", connection(2));
     let (counter, all) = aggregate.local_changes_since(0);
     assert_eq!(all.len(), 2);
     assert_eq!(
         aggregate.local_changes_since(counter),
         (counter, Vec::new())
     );
-    aggregate.report("west", report(4, true, Vec::new()));
+    aggregate.apply_report("west", report(4, true, Vec::new()));
     let (_, changed) = aggregate.local_changes_since(counter);
     assert_eq!(changed.len(), 1);
     assert_eq!(changed[0].zone, "west");
@@ -242,9 +242,9 @@ fn peers_receive_only_changed_zones() {
 #[test]
 fn deleted_zone_is_listed_only_while_connected() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
+    aggregate.record_connect("east", connection(1));
     assert_eq!(aggregate.zones("n1", std::iter::empty()).len(), 1);
-    aggregate.disconnected("east", 1, DISCONNECT);
+    aggregate.record_disconnect("east", 1, DISCONNECT);
     assert!(aggregate.zones("n1", std::iter::empty()).is_empty());
 }
 
@@ -255,7 +255,7 @@ fn name_conflict_lists_both_addresses_until_retries_stop() {
         process: Some(process("a")),
         ..connection(1)
     };
-    aggregate.connected("east", first);
+    aggregate.record_connect("east", first);
     let (_, is_new) = aggregate.record_name_conflict("east", "10.0.0.2");
     let (latest, again) = aggregate.record_name_conflict("east", "10.0.0.2");
     assert!(is_new && !again, "only the first rejection is new");
@@ -312,7 +312,7 @@ fn nodes_agree_on_first_of_two_conflicting_zones() {
             full: true,
             zones: vec![state(other, other_at)],
         });
-        aggregate.connected("east", connection);
+        aggregate.record_connect("east", connection);
         assert_eq!(
             aggregate.conflicting_instance("east", Some(local)).as_ref(),
             conflict
@@ -323,9 +323,9 @@ fn nodes_agree_on_first_of_two_conflicting_zones() {
 #[test]
 fn late_older_stream_does_not_replace_newer_stream() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(2));
-    aggregate.connected("east", connection(1));
-    assert!(!aggregate.disconnected("east", 1, DISCONNECT));
+    aggregate.record_connect("east", connection(2));
+    aggregate.record_connect("east", connection(1));
+    assert!(!aggregate.record_disconnect("east", 1, DISCONNECT));
     let zone = &aggregate.zones("n1", ["east"].into_iter())[0];
     assert_eq!(zone.connected, Some(true));
 }
@@ -333,13 +333,13 @@ fn late_older_stream_does_not_replace_newer_stream() {
 #[test]
 fn switching_to_kuma_clears_previous_report() {
     let mut aggregate = StatusAggregate::default();
-    aggregate.connected("east", connection(1));
-    aggregate.report("east", report(4, true, vec![proxy("default/a", 4, false)]));
+    aggregate.record_connect("east", connection(1));
+    aggregate.apply_report("east", report(4, true, vec![proxy("default/a", 4, false)]));
     let kuma = Connection {
         kind: "kuma",
         ..connection(2)
     };
-    aggregate.connected("east", kuma);
+    aggregate.record_connect("east", kuma);
     let zone = &aggregate.zones("n1", ["east"].into_iter())[0];
     assert_eq!((zone.revision, zone.proxies.len()), (0, 0));
     assert_eq!(zone.version, "1.2.3");

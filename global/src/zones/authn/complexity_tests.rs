@@ -4,7 +4,7 @@
 use tonic::metadata::{AsciiMetadataKey, MetadataMap};
 
 use super::tests::{allowlist, key_ring, now};
-use super::{authenticate_zone, zone_of_lapsed_token};
+use super::{authenticate_zone, zone_of_expired_or_revoked_token};
 use torii_complexity::{Bounds, Shape, filled, numbered};
 
 /// Header sets, one header per line.
@@ -42,10 +42,10 @@ fn authentication_cost_is_linear_in_header_size() {
     let bounds = Bounds {
         // The header size limit for HTTP/2. The limit for HTTP/1.1 is four times as large.
         length: 16 * 1024,
-        peak: 64,
-        allocated: 128,
-        error_bytes: 1024,
-        time: true,
+        peak_per_byte: 64,
+        allocated_per_byte: 128,
+        max_error_bytes: 1024,
+        measure_time: true,
     };
     let (keys, allowed) = (key_ring(), allowlist());
     let from = Some([127, 0, 0, 1].into());
@@ -59,7 +59,7 @@ fn authentication_cost_is_linear_in_header_size() {
         let Err(rejection) = authenticate_zone(&headers, from, &allowed, &keys, now()) else {
             return 0;
         };
-        std::hint::black_box(zone_of_lapsed_token(&headers, &rejection));
+        std::hint::black_box(zone_of_expired_or_revoked_token(&headers, &rejection));
         rejection.to_string().len() + rejection.status().message().len()
     });
 }

@@ -158,7 +158,7 @@ fn allowlisted_zone_connects_without_token_as_unauthenticated() {
     assert!(
         !authenticate(Some("kuma-zone"), &[], Duration::ZERO)
             .unwrap()
-            .authenticated()
+            .has_token()
     );
 }
 

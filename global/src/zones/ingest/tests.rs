@@ -21,7 +21,7 @@ fn plan(view: &View, zone: &str, origin: &SyncOrigin, transaction: &Transaction)
 fn east(prefix: bool) -> SyncOrigin {
     SyncOrigin::Zone {
         zone: Arc::from("east"),
-        prefix,
+        prefix_names: prefix,
     }
 }
 
@@ -146,8 +146,8 @@ async fn zone_resource_is_labeled_and_keeps_plain_name_only_for_zone_only_kinds(
 
 #[tokio::test]
 async fn taken_name_falls_back_to_hashed_name() {
-    for taken in [zone_gateway("west", "a"), gateway("a")] {
-        let fixture = Fixture::with(&[taken]).await;
+    for existing in [zone_gateway("west", "a"), gateway("a")] {
+        let fixture = Fixture::with(&[existing]).await;
         let plan = plan(
             &fixture.view(),
             "east",
@@ -251,7 +251,10 @@ async fn ingress_services_of_out_of_scope_meshes_are_removed() {
         let mut ingress = Resource::new::<ZoneIngress>("", "i", &spec);
         assert!(enforce_mesh_scope(&fixture.view(), zone, &mut ingress));
         let services = ingress.decode::<ZoneIngress>().unwrap().available_services;
-        services.into_iter().map(|it| it.mesh).collect::<Vec<_>>()
+        services
+            .into_iter()
+            .map(|service| service.mesh)
+            .collect::<Vec<_>>()
     };
     assert_eq!(advertised("west"), ["closed", "open"]);
     assert_eq!(advertised("east"), ["open"]);

@@ -30,8 +30,8 @@ use fixture::{Downstream, Fixture, KEY, StatusStream, Upstream, zone_request};
 #[tokio::test]
 async fn zone_receives_subscribed_type_with_checkpoint() {
     let fixture = Fixture::new().await;
-    let mut down = Downstream::open(&fixture).await.unwrap();
-    let first = down.next().await.unwrap();
+    let mut downstream = Downstream::open(&fixture).await.unwrap();
+    let first = downstream.next().await.unwrap();
     assert_eq!(first.type_url, "Config");
     assert!(
         first.system_version_info.starts_with("cluster/1/"),
@@ -43,8 +43,8 @@ async fn zone_receives_subscribed_type_with_checkpoint() {
         (reported.connected, reported.authenticated),
         (Some(true), true)
     );
-    drop(down);
-    let mut changes = fixture.zones.shared.changes();
+    drop(downstream);
+    let mut changes = fixture.zones.shared.subscribe();
     let shared = fixture.zones.shared.clone();
     let disconnected =
         changes.wait_for(|()| shared.zones(["east"].into_iter())[0].connected == Some(false));
@@ -59,20 +59,20 @@ async fn zone_receives_subscribed_type_with_checkpoint() {
 #[tokio::test]
 async fn invalidated_token_closes_all_streams_of_zone() {
     let fixture = Fixture::new().await;
-    let mut down = Downstream::open(&fixture).await.unwrap();
-    down.next().await.unwrap();
+    let mut downstream = Downstream::open(&fixture).await.unwrap();
+    downstream.next().await.unwrap();
     let mut status_stream = StatusStream::open(&fixture).await;
     let key = TokenFamily::Zone.signing_key(1);
     let view = fixture.zones.store.view();
     let removal = remove(view.get(&key).unwrap());
     fixture.commit(vec![removal]).await;
-    assert_eq!(down.closed().await.code(), Code::Unauthenticated);
+    assert_eq!(downstream.closed().await.code(), Code::Unauthenticated);
     let status = status_stream.acks.message().await.unwrap_err();
     assert_eq!(status.code(), Code::Unauthenticated);
     // The shared key ring may lag and accept the token again, but re-authentication against the
     // store then closes the stream.
     let ended = match Downstream::open(&fixture).await {
-        Ok(mut down) => down.closed().await,
+        Ok(mut downstream) => downstream.closed().await,
         Err(status) => status,
     };
     assert_eq!(ended.code(), Code::Unauthenticated);
@@ -97,11 +97,11 @@ async fn newer_stream_closes_older_stream() {
 #[tokio::test]
 async fn shutdown_closes_all_streams_as_unavailable() {
     let fixture = Fixture::new().await;
-    let mut down = Downstream::open(&fixture).await.unwrap();
-    down.next().await.unwrap();
+    let mut downstream = Downstream::open(&fixture).await.unwrap();
+    downstream.next().await.unwrap();
     let mut status_stream = StatusStream::open(&fixture).await;
     fixture.zones.stop.cancel();
-    assert_eq!(down.closed().await.code(), Code::Unavailable);
+    assert_eq!(downstream.closed().await.code(), Code::Unavailable);
     let status = status_stream.acks.message().await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
     fixture.shutdown().await;
@@ -112,13 +112,13 @@ async fn shutdown_closes_all_streams_as_unavailable() {
 #[tokio::test]
 async fn deleting_zone_resource_forces_resync() {
     let fixture = Fixture::new().await;
-    let mut down = Downstream::open_as_kuma(&fixture).await.unwrap();
-    down.next().await.unwrap();
-    let mut up = Upstream::open(&fixture).await;
+    let mut downstream = Downstream::open_as_kuma(&fixture).await.unwrap();
+    downstream.next().await.unwrap();
+    let mut upstream = Upstream::open(&fixture).await;
     let east = ResourceKey::of::<Zone>("", "east");
     let stored = || fixture.zones.store.view().get(&east).cloned();
     fixture.commit(vec![remove(&stored().unwrap())]).await;
-    for status in [down.closed().await, up.closed().await] {
+    for status in [downstream.closed().await, upstream.closed().await] {
         assert_eq!(status.code(), Code::Unavailable);
         assert!(status.message().contains("deleted"), "{status}");
     }
@@ -129,7 +129,7 @@ async fn deleting_zone_resource_forces_resync() {
 
 /// Regression test: 9 MiB of certificates prevented new zones from starting.
 #[tokio::test]
-async fn type_larger_than_message_limit_is_sent_in_parts() {
+async fn type_larger_than_message_limit_is_sent_in_chunks() {
     const SECRETS: usize = 28;
     let fixture = Fixture::new().await;
     let mut mesh = Resource::new::<Mesh>("", "big", &kuma::Mesh::default());
@@ -140,18 +140,18 @@ async fn type_larger_than_message_limit_is_sent_in_parts() {
         let secret = create_secret(key, &"x".repeat(500 << 10));
         fixture.commit(vec![secret]).await;
     }
-    let mut down = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
-    let (mut names, mut parts) = (BTreeSet::new(), 0);
+    let mut downstream = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
+    let (mut names, mut chunks) = (BTreeSet::new(), 0);
     loop {
-        let part = down.next().await.unwrap();
-        assert!(prost::Message::encoded_len(&part) < MAX_MESSAGE_BYTES);
-        names.extend(part.resources.into_iter().map(|resource| resource.name));
-        parts += 1;
-        if !part.nonce.ends_with(torii_kds::CHUNK_NONCE_SUFFIX) {
+        let chunk = downstream.next().await.unwrap();
+        assert!(prost::Message::encoded_len(&chunk) < MAX_MESSAGE_BYTES);
+        names.extend(chunk.resources.into_iter().map(|resource| resource.name));
+        chunks += 1;
+        if !chunk.nonce.ends_with(torii_kds::CHUNK_NONCE_SUFFIX) {
             break;
         }
     }
-    assert_eq!((names.len(), parts), (SECRETS, 2));
+    assert_eq!((names.len(), chunks), (SECRETS, 2));
     fixture.shutdown().await;
 }
 
@@ -160,10 +160,10 @@ async fn second_zone_with_same_name_is_rejected_and_status_lists_both() {
     let process = |text: &str| text.parse::<ZoneInstanceId>().unwrap();
     let (first, second) = (process("a f1 127.0.0.21"), process("b f2 127.0.0.22"));
     let fixture = Fixture::new().await;
-    let mut down = Downstream::open_as(&fixture, "Config", Some(&first))
+    let mut downstream = Downstream::open_as(&fixture, "Config", Some(&first))
         .await
         .unwrap();
-    down.next().await.unwrap();
+    downstream.next().await.unwrap();
     for _ in 0..3 {
         let rejected = Downstream::open_as(&fixture, "Config", Some(&second)).await;
         let status = rejected.err().expect("the second zone should be rejected");
@@ -181,7 +181,7 @@ async fn second_zone_with_same_name_is_rejected_and_status_lists_both() {
         .await
         .unwrap();
     reconnected.next().await.unwrap();
-    assert!(down.closed().await.message().contains("newer"));
+    assert!(downstream.closed().await.message().contains("newer"));
     fixture.shutdown().await;
 }
 
@@ -208,21 +208,21 @@ async fn scoped_mesh_and_secrets_are_sent_once_zone_is_in_scope() {
         west_only,
     ];
     fixture.commit(first.map(create).into()).await;
-    let mut down = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
+    let mut downstream = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
     let names = |response: DeltaDiscoveryResponse| -> Vec<String> {
         let resources = response.resources.into_iter();
         resources.map(|resource| resource.name).collect()
     };
-    assert_eq!(names(down.next().await.unwrap()), ["key.open"]);
+    assert_eq!(names(downstream.next().await.unwrap()), ["key.open"]);
 
     let view = fixture.zones.store.view();
     let stored = view.get(&mesh("closed", "").key).unwrap();
     let widened = copy(mesh("closed", "west,east"), Some(stored)).unwrap();
     fixture.commit(vec![widened]).await;
     // A new stream receives everything, because nothing was acknowledged.
-    let mut down = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
+    let mut downstream = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
     assert_eq!(
-        names(down.next().await.unwrap()),
+        names(downstream.next().await.unwrap()),
         ["key.closed", "key.open"]
     );
     fixture.shutdown().await;
@@ -237,7 +237,7 @@ async fn torii_zone_cannot_connect_as_kuma_until_operator_approves() {
     let mut torii = Downstream::open(&fixture).await.unwrap();
     torii.next().await.unwrap();
     drop(torii);
-    let mut changes = fixture.zones.shared.changes();
+    let mut changes = fixture.zones.shared.subscribe();
     let shared = fixture.zones.shared.clone();
     let reported = || shared.zones(["east"].into_iter()).remove(0);
     let disconnected = changes.wait_for(|()| reported().connected == Some(false));
@@ -292,8 +292,10 @@ async fn zone_receives_mesh_keys_only_after_attestation() {
     fixture.commit(changes).await;
     let is_withheld = || {
         let placements = secret_placements(&fixture.zones.store.view());
-        let mut placements = placements.into_iter().filter(|it| it.name == secret.name);
-        placements.all(|it| it.zones.is_empty())
+        let mut placements = placements
+            .into_iter()
+            .filter(|placement| placement.name == secret.name);
+        placements.all(|placement| placement.zones.is_empty())
     };
     let mut proxy = Resource::new::<Dataplane>("vault", "thief", &kuma::Dataplane::default());
     proxy.labels.insert(label::ZONE, "east");
@@ -339,23 +341,23 @@ async fn nack_stays_in_status_while_rejected_resource_is_not_accepted() {
         let spec = kuma::Timeout::default();
         create(Resource::new::<Timeout>("default", name, &spec))
     };
-    let mut down = Downstream::open_as(&fixture, "Timeout", None)
+    let mut downstream = Downstream::open_as(&fixture, "Timeout", None)
         .await
         .unwrap();
-    let all = down.next().await.unwrap();
-    down.reply(&all, None).await;
+    let all = downstream.next().await.unwrap();
+    downstream.reply(&all, None).await;
     fixture.commit(vec![timeout("a")]).await;
-    let rejected = down.next().await.unwrap();
-    down.reply(&rejected, Some("disk full")).await;
+    let rejected = downstream.next().await.unwrap();
+    downstream.reply(&rejected, Some("disk full")).await;
     // The second response is sent only after the first ACK has been processed.
     for name in ["b", "c"] {
         fixture.commit(vec![timeout(name)]).await;
-        let accepted = down.next().await.unwrap();
+        let accepted = downstream.next().await.unwrap();
         assert_eq!(accepted.resources[0].name, format!("{name}.default"));
-        down.reply(&accepted, None).await;
+        downstream.reply(&accepted, None).await;
     }
-    let shown = &fixture.zones.shared.zones(["east"].into_iter())[0];
-    let problem = shown
+    let reported = &fixture.zones.shared.zones(["east"].into_iter())[0];
+    let problem = reported
         .problems
         .first()
         .expect("the rejected Timeout should be reported");

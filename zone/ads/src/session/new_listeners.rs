@@ -44,7 +44,7 @@ impl Session {
             && self.has_pending_listeners(blocked);
         self.dns_barrier = match self.dns_barrier {
             _ if !must_wait => DnsTableBarrier::Idle,
-            DnsTableBarrier::Idle => DnsTableBarrier::Until(self.warming.next_timer()),
+            DnsTableBarrier::Idle => DnsTableBarrier::Until(self.warming.next_timer_id()),
             current => current,
         };
         if matches!(self.dns_barrier, DnsTableBarrier::Until(_)) {

@@ -18,6 +18,7 @@ use super::{Session, XdsVariant, is_wildcard_type};
 /// slow cluster could otherwise exhaust memory.
 const MAX_IN_FLIGHT_CDS: usize = 64;
 
+/// Name and version of each cluster that a resource is waiting for.
 type Blockers = BTreeSet<(Arc<str>, Arc<str>)>;
 
 /// Pending upserts of one type, split into those sent together, sent individually and deferred.
@@ -44,7 +45,7 @@ impl Session {
         ] {
             self.types[type_url as usize].refresh_pending(type_url, snapshot);
             let removals = self.take_immediate_removals(type_url);
-            self.push(type_url, &desired, &none, removals, out);
+            self.send_pending(type_url, &desired, &none, removals, out);
         }
         let mut blockers = Blockers::new();
         for type_url in [
@@ -65,16 +66,16 @@ impl Session {
                 // of the old one.
                 TypeUrl::Listener if !blocked.is_empty() => Vec::new(),
                 TypeUrl::Listener => self.take_removals(type_url, |_| true),
-                _ => self.unused_routes(snapshot),
+                _ => self.take_unused_routes(snapshot),
             };
-            self.push(type_url, &desired, &blocked, removals, out);
+            self.send_pending(type_url, &desired, &blocked, removals, out);
         }
-        let removals = self.unused_scopes(snapshot);
+        let removals = self.take_unused_scopes(snapshot);
         if !removals.is_empty() {
             self.emit(TypeUrl::ScopedRoute, &desired, Vec::new(), removals, out);
         }
-        let removals = self.unused_clusters(snapshot);
-        self.push(TypeUrl::Cluster, &desired, &none, removals, out);
+        let removals = self.take_unused_clusters(snapshot);
+        self.send_pending(TypeUrl::Cluster, &desired, &none, removals, out);
         self.send_empty_responses(&desired, out);
         if let Some(id) = self.warming.wait_for(blockers) {
             out.push(SessionAction::SetTimer(Timer::Warming(id)));
@@ -82,7 +83,7 @@ impl Session {
     }
 
     /// Sends the unblocked upserts of a type, `removals`, and the fallbacks for rejected resources.
-    fn push(
+    fn send_pending(
         &mut self,
         type_url: TypeUrl,
         desired: &DesiredConfig,
@@ -109,7 +110,7 @@ impl Session {
         &self,
         type_url: TypeUrl,
         snapshot: &XdsSnapshot,
-        gated: &BTreeSet<Arc<str>>,
+        blocked: &BTreeSet<Arc<str>>,
     ) -> UpsertPlan {
         let state = &self.types[type_url as usize];
         let names = state
@@ -125,7 +126,8 @@ impl Session {
         let one_by_one = self.variant == XdsVariant::Sotw
             && is_wildcard_type(type_url)
             && !state.isolated.is_empty();
-        let full = type_url == TypeUrl::Cluster && state.in_flight.len() >= MAX_IN_FLIGHT_CDS;
+        let at_in_flight_limit =
+            type_url == TypeUrl::Cluster && state.in_flight.len() >= MAX_IN_FLIGHT_CDS;
         for name in names {
             let Some(resource) = snapshot.get(type_url, name) else {
                 continue;
@@ -136,12 +138,12 @@ impl Session {
                 .is_some_and(|version| version.as_ref() == resource.version.as_str());
             // Keep one version of a resource in flight, so that a busy zone sends only the newest.
             // Clusters are exempt, because another cluster can delay their ACK for a long time.
-            let busy = type_url != TypeUrl::Cluster
+            let version_in_flight = type_url != TypeUrl::Cluster
                 && in_flight.contains(name.as_ref())
                 && !state.subscription.is_pending(name);
             let queued = one_by_one
                 && (!isolated || !state.in_flight.is_empty() || !plan.isolated.is_empty());
-            if gated.contains(name) || busy || full || queued {
+            if blocked.contains(name) || version_in_flight || at_in_flight_limit || queued {
                 plan.deferred.push(Arc::clone(name));
             } else if isolated {
                 plan.isolated.push(Arc::clone(resource));
@@ -161,7 +163,7 @@ impl Session {
         out: &mut Vec<SessionAction>,
     ) {
         let response = InFlightResponse {
-            nonce: self.nonce + 1,
+            nonce: self.last_nonce + 1,
             revision: desired.revision,
             upsert_count: upserts.len(),
             upserts,
@@ -183,7 +185,7 @@ impl Session {
             }
             return;
         }
-        self.nonce = response.nonce;
+        self.last_nonce = response.nonce;
         state.on_sent(response.clone());
         out.push(SessionAction::Send(SessionResponse {
             type_url,

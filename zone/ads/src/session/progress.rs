@@ -67,7 +67,7 @@ impl Session {
         let complete = self.is_fully_sent();
         if complete && let Some(desired) = &self.desired {
             self.tracker
-                .on_sent(desired.revision, self.nonce, rejections.is_empty());
+                .on_sent(desired.revision, self.last_nonce, rejections.is_empty());
         }
         let oldest = self
             .types

@@ -66,7 +66,7 @@ impl Session {
     /// Takes the removals of scoped routes whose replacements are in place, meaning that Envoy has
     /// responded to everything sent up to the removal. Removing earlier would leave a host that
     /// moves to another route configuration without routes.
-    pub(super) fn unused_scopes(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+    pub(super) fn take_unused_scopes(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
         let pending = self.types[TypeUrl::ScopedRoute as usize].pending.as_ref();
         let removals = pending.map_or(&[][..], |pending| &pending.removals);
         self.pending_removals
@@ -85,7 +85,7 @@ impl Session {
             for name in removals {
                 self.pending_removals
                     .entry(Arc::clone(name))
-                    .or_insert(self.nonce);
+                    .or_insert(self.last_nonce);
             }
         }
         let unacked = states.iter().filter_map(|state| state.in_flight.front());
@@ -102,7 +102,7 @@ impl Session {
 
     /// Takes the removals of route configurations that no listener or scoped route in Envoy still
     /// uses.
-    pub(super) fn unused_routes(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+    pub(super) fn take_unused_routes(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
         if self.types[TypeUrl::Route as usize]
             .pending
             .as_ref()
@@ -121,7 +121,7 @@ impl Session {
 
     /// Takes the removals of clusters that no listener, route or extension config in Envoy still
     /// uses.
-    pub(super) fn unused_clusters(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+    pub(super) fn take_unused_clusters(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
         let pending = self.types[TypeUrl::Cluster as usize].pending.as_ref();
         if pending.is_none_or(|pending| pending.removals.is_empty()) || !self.users_known() {
             return Vec::new();

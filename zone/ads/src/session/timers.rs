@@ -19,7 +19,7 @@ pub(super) struct SessionTimers {
     unresponsive: bool,
     /// ID of the running retry timer, if any.
     retry_timer: Option<u64>,
-    last_timer: u64,
+    last_timer_id: u64,
     /// Number of consecutive failed retries.
     attempts: u32,
     /// Whether a configuration change has triggered a retry since the last retry timer fired.
@@ -74,15 +74,15 @@ impl Session {
         self.timers.unresponsive &= awaiting_ack;
         if awaiting_ack && !self.timers.ack_timer_running && !self.timers.unresponsive {
             self.timers.ack_timer_running = true;
-            out.push(SessionAction::SetTimer(Timer::Ack(self.nonce)));
+            out.push(SessionAction::SetTimer(Timer::Ack(self.last_nonce)));
         }
         if !self.has_rejected() && self.types.iter().all(|state| state.retrying.is_empty()) {
             self.timers.retry_timer = None;
             self.timers.attempts = 0;
             self.timers.retried_on_change = false;
         } else if self.timers.retry_timer.is_none() {
-            self.timers.last_timer += 1;
-            let (number, attempts) = (self.timers.last_timer, self.timers.attempts);
+            self.timers.last_timer_id += 1;
+            let (number, attempts) = (self.timers.last_timer_id, self.timers.attempts);
             self.timers.retry_timer = Some(number);
             out.push(SessionAction::SetTimer(Timer::Retry { number, attempts }));
         }

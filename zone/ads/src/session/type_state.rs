@@ -165,15 +165,16 @@ impl TypeState {
 
     /// Drops the rejection state of versions that are no longer desired.
     pub(super) fn prune_rejections(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
-        let current = |name: &str, version: &str| {
+        let is_desired = |name: &str, version: &str| {
             let resource = snapshot.get(type_url, name);
             resource.is_some_and(|resource| resource.version.as_str() == version)
         };
         self.quarantine
-            .retain(|name, entry| current(name, &entry.version));
-        self.isolated.retain(|name, version| current(name, version));
+            .retain(|name, entry| is_desired(name, &entry.version));
+        self.isolated
+            .retain(|name, version| is_desired(name, version));
         self.retrying
-            .retain(|name, entry| current(name, &entry.version));
+            .retain(|name, entry| is_desired(name, &entry.version));
     }
 
     /// Retries each rejected version in its own response, because the cause may have been fixed.
@@ -340,11 +341,11 @@ impl TypeState {
 
     /// Removes and returns the in-flight response with this nonce.
     pub(super) fn take_in_flight(&mut self, nonce: u64) -> Option<InFlightResponse> {
-        let at = self
+        let index = self
             .in_flight
             .iter()
             .position(|response| response.nonce == nonce)?;
-        let response = self.in_flight.remove(at);
+        let response = self.in_flight.remove(index);
         if self.in_flight.is_empty() {
             // Idle streams should not hold a buffer.
             self.in_flight = VecDeque::new();

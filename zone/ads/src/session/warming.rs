@@ -33,7 +33,7 @@ enum Wait {
 pub(super) struct WarmingState {
     warm: BTreeMap<Arc<str>, Arc<str>>,
     waits: BTreeMap<Blocker, Wait>,
-    last_timer: u64,
+    last_timer_id: u64,
 }
 
 impl WarmingState {
@@ -72,13 +72,13 @@ impl WarmingState {
     }
 
     /// Returns the ID of the next timer.
-    pub(super) fn next_timer(&self) -> u64 {
-        self.last_timer + 1
+    pub(super) fn next_timer_id(&self) -> u64 {
+        self.last_timer_id + 1
     }
 
     /// Starts waiting for these clusters. Returns the ID of a timer to set if any of them is new.
     pub(super) fn wait_for(&mut self, blockers: BTreeSet<Blocker>) -> Option<u64> {
-        let id = self.next_timer();
+        let id = self.next_timer_id();
         let mut added = false;
         for blocker in blockers {
             self.waits.entry(blocker).or_insert_with(|| {
@@ -87,7 +87,7 @@ impl WarmingState {
             });
         }
         added.then(|| {
-            self.last_timer = id;
+            self.last_timer_id = id;
             id
         })
     }

@@ -60,7 +60,7 @@ impl Server {
 
     fn request(&mut self, request: DiscoveryRequest) -> Vec<String> {
         let type_url = TypeUrl::parse(&request.type_url).expect("a known type");
-        let request = self.wire.request(type_url, request);
+        let request = self.wire.decode_request(type_url, request);
         self.event(SessionEvent::Request(request))
             .iter()
             .map(summary)

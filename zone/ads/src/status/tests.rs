@@ -17,19 +17,19 @@ fn progress(acknowledged: u64) -> ProxyEvent {
 #[test]
 fn since_returns_only_changed_proxies() {
     let table = ProxyStatusTable::new();
-    let mut changes = table.changes();
+    let mut changes = table.subscribe();
     let one = table.open(key("one"), "1.40.0".to_owned());
     let _two = table.open(key("two"), String::new());
     assert!(changes.has_changed().expect("sender is alive"));
-    let seen = *changes.borrow_and_update();
+    let last_seq = *changes.borrow_and_update();
     assert_eq!(table.since(0).1.len(), 2);
     one.report(progress(7));
-    let (counter, changed) = table.since(seen);
+    let (seq, changed) = table.since(last_seq);
     assert_eq!(changed.len(), 1);
     assert_eq!(changed[0].0, key("one"));
     assert_eq!(changed[0].1.acknowledged, Revision(7));
     assert_eq!(changed[0].1.envoy_version, "1.40.0");
-    assert_eq!(table.since(counter).1, []);
+    assert_eq!(table.since(seq).1, []);
 }
 
 #[test]
@@ -37,20 +37,20 @@ fn changed_since_lists_each_proxy_once() {
     let table = ProxyStatusTable::new();
     let one = table.open(key("one"), String::new());
     let two = table.open(key("two"), String::new());
-    let (seen, changed) = table.changed_since(0);
+    let (last_seq, changed) = table.changed_since(0);
     assert_eq!(changed.len(), 2);
     for revision in 1..4 {
         two.report(progress(revision));
     }
-    let (counter, changed) = table.changed_since(seen);
+    let (seq, changed) = table.changed_since(last_seq);
     assert_eq!(changed, [Arc::new(key("two"))]);
     table.remove(&key("two"));
     one.report(progress(5));
-    let changed = table.changed_since(counter).1;
+    let changed = table.changed_since(seq).1;
     assert_eq!(changed, [Arc::new(key("one"))]);
     // Closing the stream of a removed proxy must not add a change.
     drop(two);
-    assert_eq!(table.changed_since(counter).1.len(), 1);
+    assert_eq!(table.changed_since(seq).1.len(), 1);
 }
 
 #[test]
@@ -104,14 +104,14 @@ fn disconnect_reason_is_kept_until_reconnect() {
             .and_then(|status| status.disconnect_reason)
     };
     let stream = table.open(key("one"), String::new());
-    table.record_rejection(&key("one"), "duplicate proxy without a token");
+    table.record_connection_rejected(&key("one"), "duplicate proxy without a token");
     assert_eq!(reason(), None, "the connected stream must be unaffected");
     stream.set_disconnect_reason(DisconnectReason::Stopped);
     drop(stream);
     assert_eq!(reason(), Some(DisconnectReason::Stopped));
     drop(table.open(key("one"), String::new()));
     assert!(matches!(reason(), Some(DisconnectReason::Lost(_))));
-    table.record_rejection(&key("one"), "its token expired");
+    table.record_connection_rejected(&key("one"), "its token expired");
     let rejected = DisconnectReason::Rejected("its token expired".to_owned());
     assert_eq!(reason(), Some(rejected));
     let _back = table.open(key("one"), String::new());

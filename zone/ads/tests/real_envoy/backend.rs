@@ -17,7 +17,7 @@ pub(crate) async fn serve(address: Ipv4Addr, name: &'static str) -> SocketAddr {
     let listener = TcpListener::bind((address, 0))
         .await
         .expect("failed to bind");
-    let at = listener.local_addr().expect("listener has an address");
+    let addr = listener.local_addr().expect("listener has an address");
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(async move {
@@ -32,7 +32,7 @@ pub(crate) async fn serve(address: Ipv4Addr, name: &'static str) -> SocketAddr {
             });
         }
     });
-    at
+    addr
 }
 
 /// An HTTP response received through Envoy.
@@ -49,8 +49,8 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) async fn connect(to: SocketAddr) -> Option<Self> {
-        let stream = TcpStream::connect(to).await.ok()?;
+    pub(crate) async fn connect(addr: SocketAddr) -> Option<Self> {
+        let stream = TcpStream::connect(addr).await.ok()?;
         let (sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
             .await
             .ok()?;

@@ -155,9 +155,9 @@ pub(crate) fn dns_cluster(name: &str, host: &str) -> TypedResource {
     typed(name, &cluster)
 }
 
-fn lb_endpoint(at: SocketAddr) -> LbEndpoint {
+fn lb_endpoint(addr: SocketAddr) -> LbEndpoint {
     let endpoint = Endpoint {
-        address: Some(address(at)),
+        address: Some(address(addr)),
         ..Endpoint::default()
     };
     LbEndpoint {
@@ -177,12 +177,12 @@ fn assignment(name: &str, lb_endpoints: Vec<LbEndpoint>) -> ClusterLoadAssignmen
     }
 }
 
-pub(crate) fn endpoints(name: &str, at: SocketAddr) -> TypedResource {
-    typed(name, &assignment(name, vec![lb_endpoint(at)]))
+pub(crate) fn endpoints(name: &str, addr: SocketAddr) -> TypedResource {
+    typed(name, &assignment(name, vec![lb_endpoint(addr)]))
 }
 
-pub(crate) fn listener(name: &str, at: SocketAddr, route: &str) -> TypedResource {
-    let (type_url, resource) = listener_with(name, at, rds(route), Vec::new());
+pub(crate) fn listener(name: &str, addr: SocketAddr, route: &str) -> TypedResource {
+    let (type_url, resource) = listener_with(name, addr, rds(route), Vec::new());
     (type_url, resource.with_routes([Arc::from(route)]))
 }
 
@@ -194,7 +194,7 @@ fn rds(route: &str) -> RouteSpecifier {
 }
 
 /// Builds a listener that selects its route configuration by hostname.
-pub(crate) fn scoped_listener(name: &str, at: SocketAddr) -> TypedResource {
+pub(crate) fn scoped_listener(name: &str, addr: SocketAddr) -> TypedResource {
     let host = HeaderValueExtractor {
         name: ":authority".to_owned(),
         element_separator: ":".to_owned(),
@@ -215,7 +215,7 @@ pub(crate) fn scoped_listener(name: &str, at: SocketAddr) -> TypedResource {
         })),
     };
     let (type_url, resource) =
-        listener_with(name, at, RouteSpecifier::ScopedRoutes(scoped), Vec::new());
+        listener_with(name, addr, RouteSpecifier::ScopedRoutes(scoped), Vec::new());
     (type_url, resource.with_scopes(true))
 }
 
@@ -239,7 +239,7 @@ pub(crate) fn scope(name: &str) -> TypedResource {
 /// Builds a listener with a filter that is configured through ECDS.
 pub(crate) fn listener_with_extension(
     name: &str,
-    at: SocketAddr,
+    addr: SocketAddr,
     route: &str,
     extension: &str,
 ) -> TypedResource {
@@ -253,7 +253,7 @@ pub(crate) fn listener_with_extension(
         config_type: Some(HttpFilterConfig::ConfigDiscovery(source)),
         ..HttpFilter::default()
     };
-    let (type_url, resource) = listener_with(name, at, rds(route), vec![filter]);
+    let (type_url, resource) = listener_with(name, addr, rds(route), vec![filter]);
     let resource = resource.with_routes([Arc::from(route)]);
     (type_url, resource.with_extensions([Arc::from(extension)]))
 }
@@ -284,7 +284,7 @@ pub(crate) fn extension(name: &str, status: u32) -> TypedResource {
 
 fn listener_with(
     name: &str,
-    at: SocketAddr,
+    addr: SocketAddr,
     routes: RouteSpecifier,
     mut filters: Vec<HttpFilter>,
 ) -> TypedResource {
@@ -309,7 +309,7 @@ fn listener_with(
     };
     let message = Listener {
         name: name.to_owned(),
-        address: Some(address(at)),
+        address: Some(address(addr)),
         filter_chains: vec![chain],
         ..Listener::default()
     };
@@ -381,7 +381,7 @@ pub(crate) fn route(name: &str, header: &str, cluster: &str) -> TypedResource {
 }
 
 /// Builds a route configuration that Envoy rejects because of an invalid status code.
-pub(crate) fn bad_route(name: &str) -> TypedResource {
+pub(crate) fn invalid_route(name: &str) -> TypedResource {
     let respond = DirectResponseAction {
         status: 10,
         ..DirectResponseAction::default()

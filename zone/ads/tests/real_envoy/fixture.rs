@@ -161,12 +161,12 @@ impl Fixture {
     }
 
     pub(crate) fn backend(&self, name: &str) -> [TypedResource; 2] {
-        let at = if name == "green" {
+        let addr = if name == "green" {
             self.green
         } else {
             self.blue
         };
-        [cluster(name, 5), endpoints(name, at)]
+        [cluster(name, 5), endpoints(name, addr)]
     }
 
     pub(crate) fn apply(&mut self, resources: &[TypedResource]) {
@@ -181,7 +181,7 @@ impl Fixture {
         &self,
         condition: impl Fn(&ProxyStatus) -> bool,
     ) -> ProxyStatus {
-        let mut changes = self.status_table.changes();
+        let mut changes = self.status_table.subscribe();
         let wait = async {
             loop {
                 changes.borrow_and_update();
@@ -206,16 +206,16 @@ impl Fixture {
             .await
     }
 
-    /// Waits until the listener at `at` returns a response that satisfies `condition`.
+    /// Waits until the listener at `addr` returns a response that satisfies `condition`.
     pub(crate) async fn wait_for_response(
         &self,
-        at: SocketAddr,
+        addr: SocketAddr,
         condition: impl Fn(&HttpResponse) -> bool,
     ) {
         let deadline = Instant::now() + TIMEOUT;
         let mut last = None;
         while Instant::now() < deadline {
-            if let Some(mut client) = Client::connect(at).await
+            if let Some(mut client) = Client::connect(addr).await
                 && let Ok(response) = client.get().await
             {
                 if condition(&response) {
@@ -237,15 +237,15 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    pub(crate) fn start(at: SocketAddr) -> Self {
-        Self::for_host(at, "gateway")
+    pub(crate) fn start(addr: SocketAddr) -> Self {
+        Self::for_host(addr, "gateway")
     }
 
-    pub(crate) fn for_host(at: SocketAddr, host: &'static str) -> Self {
+    pub(crate) fn for_host(addr: SocketAddr, host: &'static str) -> Self {
         let (count, stop) = (Arc::new(AtomicUsize::new(0)), CancellationToken::new());
         let (counter, stopped) = (Arc::clone(&count), stop.clone());
         let responses = tokio::spawn(async move {
-            let mut client = Client::connect(at).await.expect("failed to connect");
+            let mut client = Client::connect(addr).await.expect("failed to connect");
             let mut responses = Vec::new();
             let mut ticker = tokio::time::interval(Duration::from_millis(1));
             while !stopped.is_cancelled() {

@@ -11,8 +11,8 @@ use torii_resource::Revision;
 
 use crate::backend::{Client, HttpResponse};
 use crate::config::{
-    TypedResource, bad_route, cluster, cluster_without_source, dns_cluster, health_checked_cluster,
-    route,
+    TypedResource, cluster, cluster_without_source, dns_cluster, health_checked_cluster,
+    invalid_route, route,
 };
 use crate::fixture::{Fixture, Load, key};
 
@@ -72,11 +72,11 @@ async fn e2e_service_is_reachable_when_health_check_log_is_unwritable() {
 /// Asserts that all responses are 200, that header and body come from the same change, and that
 /// changes never go backward.
 fn assert_consistent(responses: &[HttpResponse]) {
-    let wrong: Vec<_> = responses
+    let failed: Vec<_> = responses
         .iter()
         .filter(|response| response.status != 200)
         .collect();
-    assert_eq!(wrong, Vec::<&HttpResponse>::new());
+    assert_eq!(failed, Vec::<&HttpResponse>::new());
     let mut last = 0;
     for response in responses {
         let change: u32 = response.version.parse().expect("x-version is a number");
@@ -97,11 +97,11 @@ fn backend_for(change: u32) -> &'static str {
 }
 
 impl Fixture {
-    fn resources_for(&self, gateway: u32) -> Vec<TypedResource> {
-        let name = backend_for(gateway);
+    fn resources_for(&self, change: u32) -> Vec<TypedResource> {
+        let name = backend_for(change);
         let mut resources = self.listeners();
         resources.extend([
-            route("first", &gateway.to_string(), name),
+            route("first", &change.to_string(), name),
             route("second", "0", name),
         ]);
         resources.extend(self.backend(name));
@@ -186,7 +186,7 @@ async fn e2e_rejected_route_is_reported_and_does_not_block_others() {
         return;
     };
     let mut resources = fixture.listeners();
-    resources.extend([bad_route("first"), route("second", "moved", "blue")]);
+    resources.extend([invalid_route("first"), route("second", "moved", "blue")]);
     resources.extend(fixture.backend("blue"));
     fixture.apply(&resources);
     let status = fixture

@@ -14,8 +14,8 @@ fn host(name: &str, header: &str, backend: &str) -> [TypedResource; 2] {
     [scope(name), route(name, header, backend)]
 }
 
-async fn get(at: SocketAddr, host: &str) -> HttpResponse {
-    let mut client = Client::connect(at).await.expect("failed to connect");
+async fn get(addr: SocketAddr, host: &str) -> HttpResponse {
+    let mut client = Client::connect(addr).await.expect("failed to connect");
     client.get_host(host).await.expect("request failed")
 }
 
@@ -181,9 +181,9 @@ async fn check_host_moves(address: Ipv4Addr, api: &str) {
         load.wait_for_more(3).await;
     }
     let responses = load.finish().await;
-    let wrong = responses.iter().filter(|response| response.status != 200);
+    let failed = responses.iter().filter(|response| response.status != 200);
     assert_eq!(
-        wrong.collect::<Vec<_>>(),
+        failed.collect::<Vec<_>>(),
         Vec::<&HttpResponse>::new(),
         "{api}"
     );

@@ -62,12 +62,12 @@ fn outbounds(
     (protocol, to): (&str, &str),
     services: [(&str, SocketAddr); 2],
 ) -> Vec<TypedResource> {
-    let outbound = |at: SocketAddr, service: &str| {
-        let (address, port) = (at.ip(), at.port());
+    let outbound = |addr: SocketAddr, service: &str| {
+        let (address, port) = (addr.ip(), addr.port());
         format!("{{address: {address}, port: {port}, tags: {{kuma.io/service: {service}}}}}")
     };
-    let services = services.map(|(name, at)| {
-        let (address, port) = (at.ip(), at.port());
+    let services = services.map(|(name, addr)| {
+        let (address, port) = (addr.ip(), addr.port());
         format!(
             "---\ntype: Dataplane\nmesh: default\nname: {name}\nnetworking: {{address: {address}, inbound: [{{port: {port}, tags: \
              {{kuma.io/service: {name}, kuma.io/protocol: {protocol}}}}}]}}\n"
@@ -194,7 +194,7 @@ async fn serve_many_cookies(address: Ipv4Addr) -> SocketAddr {
     let listener = TcpListener::bind((address, 0))
         .await
         .expect("failed to bind");
-    let at = listener.local_addr().expect("listener has an address");
+    let addr = listener.local_addr().expect("listener has an address");
     let cookies: String = (0..150)
         .map(|n| format!("set-cookie: c{n}=1\r\n"))
         .collect();
@@ -211,7 +211,7 @@ async fn serve_many_cookies(address: Ipv4Addr) -> SocketAddr {
             });
         }
     });
-    at
+    addr
 }
 
 /// Reads a request or response up to the end of its headers.

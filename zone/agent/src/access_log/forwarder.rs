@@ -31,7 +31,7 @@ const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct LogForwarders {
     by_address: BTreeMap<String, Forwarder>,
     /// Number of lines received so far.
-    lines: u64,
+    lines_received: u64,
     tasks: JoinSet<()>,
     /// Dropped lines that have no valid destination.
     unroutable: DropCounter,
@@ -83,13 +83,13 @@ impl LogForwarders {
             }
             Err(DropReason::TooLong) => return self.unroutable.record("", 1, "line is too long"),
         };
-        self.lines += 1;
+        self.lines_received += 1;
         if let Some(forwarder) = self.by_address.get_mut(line.address) {
-            forwarder.last_used = self.lines;
+            forwarder.last_used = self.lines_received;
             return forwarder.enqueue(line);
         }
         if self.by_address.len() >= MAX_DESTINATIONS {
-            self.evict_oldest();
+            self.evict_least_recently_used();
         }
         let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let drops = Arc::new(DropCounter::default());
@@ -99,14 +99,14 @@ impl LogForwarders {
         let forwarder = Forwarder {
             queue,
             drops,
-            last_used: self.lines,
+            last_used: self.lines_received,
         };
         forwarder.enqueue(line);
         self.by_address.insert(address, forwarder);
     }
 
     /// Evicts the least recently used destination. Its queued lines are still sent.
-    fn evict_oldest(&mut self) {
+    fn evict_least_recently_used(&mut self) {
         let all = self.by_address.iter();
         let oldest = all.min_by_key(|(_, forwarder)| forwarder.last_used);
         if let Some(address) = oldest.map(|(address, _)| address.clone()) {

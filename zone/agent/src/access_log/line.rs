@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn line_without_address_is_dropped() {
-        for bad in [
+        for invalid in [
             "\n",
             "text\n",
             ";text\n",
@@ -130,9 +130,9 @@ mod tests {
             "a:65536;t\n",
         ] {
             assert_eq!(
-                read(&[bad.as_bytes()]),
+                read(&[invalid.as_bytes()]),
                 [Err(DropReason::NoAddress)],
-                "{bad}"
+                "{invalid}"
             );
         }
         assert_eq!(read(&[b"\xff:1;t\n"]), [Err(DropReason::NoAddress)]);

@@ -16,7 +16,7 @@ fn proxy() -> StartingProxy {
 }
 
 /// Opens the pipe as Envoy does.
-fn envoy(logs: &AccessLogs) -> pipe::Sender {
+fn open_pipe(logs: &AccessLogs) -> pipe::Sender {
     pipe::OpenOptions::new().open_sender(logs.path()).unwrap()
 }
 
@@ -25,7 +25,7 @@ async fn accept(listener: &TcpListener) -> TextLines<BufReader<TcpStream>> {
     BufReader::new(stream).lines()
 }
 
-async fn next(lines: &mut TextLines<BufReader<TcpStream>>) -> Option<String> {
+async fn next_line(lines: &mut TextLines<BufReader<TcpStream>>) -> Option<String> {
     lines.next_line().await.unwrap()
 }
 
@@ -40,13 +40,13 @@ async fn lines_are_forwarded_in_order_by_address() {
         TcpListener::bind("127.0.0.1:0").await.unwrap(),
     ];
     let [to_one, to_two] = [&one, &two].map(|listener| listener.local_addr().unwrap());
-    let mut envoy = envoy(&logs);
+    let mut envoy = open_pipe(&logs);
     let text = format!("{to_one};a;1\nno address\n{to_two};b\n{to_one};c\n");
     envoy.write_all(text.as_bytes()).await.unwrap();
     let (mut at_one, mut at_two) = (accept(&one).await, accept(&two).await);
-    assert_eq!(next(&mut at_one).await.as_deref(), Some("a;1"));
-    assert_eq!(next(&mut at_one).await.as_deref(), Some("c"));
-    assert_eq!(next(&mut at_two).await.as_deref(), Some("b"));
+    assert_eq!(next_line(&mut at_one).await.as_deref(), Some("a;1"));
+    assert_eq!(next_line(&mut at_one).await.as_deref(), Some("c"));
+    assert_eq!(next_line(&mut at_two).await.as_deref(), Some("b"));
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn finish_flushes_lines_and_removes_pipe() {
     let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let mut envoy = envoy(&logs);
+    let mut envoy = open_pipe(&logs);
     envoy
         .write_all(format!("{address};last\n").as_bytes())
         .await
@@ -63,8 +63,8 @@ async fn finish_flushes_lines_and_removes_pipe() {
     drop(envoy);
     let path = logs.path().to_owned();
     let (mut lines, ()) = tokio::join!(accept(&listener), logs.finish());
-    assert_eq!(next(&mut lines).await.as_deref(), Some("last"));
-    assert_eq!(next(&mut lines).await, None);
+    assert_eq!(next_line(&mut lines).await.as_deref(), Some("last"));
+    assert_eq!(next_line(&mut lines).await, None);
     assert!(!path.exists());
 }
 
@@ -76,11 +76,11 @@ async fn pipe_survives_reopening() {
     let address = listener.local_addr().unwrap();
     for text in ["first", "second"] {
         let line = format!("{address};{text}\n");
-        envoy(&logs).write_all(line.as_bytes()).await.unwrap();
+        open_pipe(&logs).write_all(line.as_bytes()).await.unwrap();
     }
     let mut lines = accept(&listener).await;
-    assert_eq!(next(&mut lines).await.as_deref(), Some("first"));
-    assert_eq!(next(&mut lines).await.as_deref(), Some("second"));
+    assert_eq!(next_line(&mut lines).await.as_deref(), Some("first"));
+    assert_eq!(next_line(&mut lines).await.as_deref(), Some("second"));
 }
 
 #[tokio::test]
@@ -89,11 +89,11 @@ async fn forwarding_resumes_after_reconnect() {
     let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let mut envoy = envoy(&logs);
+    let mut envoy = open_pipe(&logs);
     let line = format!("{address};text\n");
     envoy.write_all(line.as_bytes()).await.unwrap();
     let mut lines = accept(&listener).await;
-    assert_eq!(next(&mut lines).await.as_deref(), Some("text"));
+    assert_eq!(next_line(&mut lines).await.as_deref(), Some("text"));
     drop(lines);
     // Lines are dropped until the forwarder reconnects.
     let keep_writing = async {
@@ -106,7 +106,7 @@ async fn forwarding_resumes_after_reconnect() {
         lines = accept(&listener) => lines,
         () = keep_writing => panic!("the writer loop never returns"),
     };
-    assert_eq!(next(&mut lines).await.as_deref(), Some("text"));
+    assert_eq!(next_line(&mut lines).await.as_deref(), Some("text"));
 }
 
 #[tokio::test]
@@ -115,16 +115,16 @@ async fn idle_connection_close_loses_no_lines() {
     let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let mut envoy = envoy(&logs);
+    let mut envoy = open_pipe(&logs);
     for text in ["first", "second"] {
         let line = format!("{address};{text}\n");
         envoy.write_all(line.as_bytes()).await.unwrap();
         let accepted = tokio::time::timeout(Duration::from_secs(60), accept(&listener));
         let mut lines = accepted.await.expect("a new connection");
-        assert_eq!(next(&mut lines).await.as_deref(), Some(text));
+        assert_eq!(next_line(&mut lines).await.as_deref(), Some(text));
         lines.get_mut().get_mut().shutdown().await.unwrap();
         // Wait until the forwarder has noticed the close.
-        assert_eq!(next(&mut lines).await, None);
+        assert_eq!(next_line(&mut lines).await, None);
     }
 }
 
@@ -136,7 +136,7 @@ async fn stalled_destination_does_not_block_pipe() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let [stalled_address, other_address] =
         [&stalled, &listener].map(|listener| listener.local_addr().unwrap());
-    let mut envoy = envoy(&logs);
+    let mut envoy = open_pipe(&logs);
     let line = format!("{stalled_address};{}\n", "x".repeat(32 * 1024));
     // Write more than the socket buffers and the queue can hold.
     for _ in 0..2_000 {
@@ -145,7 +145,7 @@ async fn stalled_destination_does_not_block_pipe() {
     let line = format!("{other_address};through\n");
     envoy.write_all(line.as_bytes()).await.unwrap();
     let mut lines = accept(&listener).await;
-    assert_eq!(next(&mut lines).await.as_deref(), Some("through"));
+    assert_eq!(next_line(&mut lines).await.as_deref(), Some("through"));
 }
 
 /// A collector that is configured by IP address may get a new one on every restart.
@@ -153,7 +153,7 @@ async fn stalled_destination_does_not_block_pipe() {
 async fn new_destination_evicts_oldest() {
     let dir = tempfile::tempdir().unwrap();
     let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
-    let mut envoy = envoy(&logs);
+    let mut envoy = open_pipe(&logs);
     let mut previous = Vec::new();
     for n in 0..200 {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -161,12 +161,12 @@ async fn new_destination_evicts_oldest() {
         envoy.write_all(line.as_bytes()).await.unwrap();
         let accepted = tokio::time::timeout(Duration::from_secs(60), accept(&listener)).await;
         let mut lines = accepted.expect("the forwarder connects");
-        assert_eq!(next(&mut lines).await, Some(n.to_string()));
+        assert_eq!(next_line(&mut lines).await, Some(n.to_string()));
         previous.push((listener, lines));
     }
     // Connections to evicted destinations are closed.
     let (_, first) = &mut previous[0];
-    assert_eq!(next(first).await, None);
+    assert_eq!(next_line(first).await, None);
 }
 
 #[test]
@@ -175,9 +175,9 @@ fn pipe_name_is_truncated_within_dir() {
         name: "n".repeat(200),
         ..proxy()
     };
-    let truncated = path(Path::new("/w"), &long).unwrap();
+    let truncated = pipe_path(Path::new("/w"), &long).unwrap();
     assert_eq!(truncated.as_os_str().len(), 98 + ".sock".len());
     assert_eq!(truncated.parent(), Some(Path::new("/w")));
     let deep = PathBuf::from(format!("/{}", "d".repeat(97)));
-    assert!(path(&deep, &proxy()).is_err());
+    assert!(pipe_path(&deep, &proxy()).is_err());
 }

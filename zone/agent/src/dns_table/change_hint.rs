@@ -22,7 +22,7 @@ const ACK_WINDOW: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct DnsTableHint {
     /// Number of chunks from the zone that contained a table and have not been counted yet.
-    tables: AtomicUsize,
+    tables_sent: AtomicUsize,
     acked: Notify,
 }
 
@@ -30,7 +30,7 @@ impl DnsTableHint {
     /// Inspects a chunk sent by the zone.
     pub(crate) fn on_zone_data(&self, chunk: &[u8]) {
         if memmem::find(chunk, TABLE_MARKER).is_some() {
-            self.tables.fetch_add(1, Ordering::Relaxed);
+            self.tables_sent.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -48,8 +48,8 @@ impl DnsTableHint {
 #[derive(Debug)]
 pub(super) struct PendingDnsTables<'a> {
     hint: &'a DnsTableHint,
-    tables: usize,
-    expires: Instant,
+    count: usize,
+    expires_at: Instant,
 }
 
 impl<'a> PendingDnsTables<'a> {
@@ -57,14 +57,14 @@ impl<'a> PendingDnsTables<'a> {
     pub(super) fn new(hint: &'a DnsTableHint) -> Self {
         Self {
             hint,
-            tables: 0,
-            expires: Instant::now(),
+            count: 0,
+            expires_at: Instant::now(),
         }
     }
 
     /// Records that a new table was fetched.
     pub(super) fn record_fetched(&mut self) {
-        self.tables = self.tables.saturating_sub(1);
+        self.count = self.count.saturating_sub(1);
     }
 
     /// Waits until Envoy may have a new table, or at most `interval`.
@@ -75,15 +75,15 @@ impl<'a> PendingDnsTables<'a> {
             .is_ok()
         {
             let now = Instant::now();
-            if now > self.expires {
-                self.tables = 0;
+            if now > self.expires_at {
+                self.count = 0;
             }
-            let sent = self.hint.tables.swap(0, Ordering::Relaxed);
+            let sent = self.hint.tables_sent.swap(0, Ordering::Relaxed);
             if sent > 0 {
-                self.tables += sent;
-                self.expires = now + ACK_WINDOW;
+                self.count += sent;
+                self.expires_at = now + ACK_WINDOW;
             }
-            if self.tables > 0 {
+            if self.count > 0 {
                 return;
             }
         }

@@ -9,13 +9,13 @@ use super::*;
 use torii_runtime::process::Child;
 
 /// Builds the listener from names §2.1 that serves these hostnames.
-fn listener(socket: &Path, names: &[&str], tag: &str) -> Value {
+fn listener(socket: &Path, names: &[&str], etag: &str) -> Value {
     let records: Vec<Value> = names
         .iter()
         .map(|name| json!({ "name": name, "ips": ["240.0.0.2"] }))
         .collect();
     let body = json!({ "records": records, "ttl": 30 }).to_string();
-    let etag_matches = json!({ "name": "If-None-Match", "string_match": { "exact": tag } });
+    let etag_matches = json!({ "name": "If-None-Match", "string_match": { "exact": etag } });
     let manager = json!({
         "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
         "stat_prefix": "names",
@@ -26,7 +26,7 @@ fn listener(socket: &Path, names: &[&str], tag: &str) -> Value {
             "virtual_hosts": [{ "name": "names", "domains": ["*"], "routes": [
                 { "match": { "path": "/dns", "headers": [etag_matches] }, "direct_response": { "status": 304 } },
                 { "match": { "path": "/dns" }, "direct_response": { "status": 200, "body": { "inline_string": body } },
-                  "response_headers_to_add": [{ "header": { "key": "Etag", "value": tag } }] },
+                  "response_headers_to_add": [{ "header": { "key": "Etag", "value": etag } }] },
             ] }],
         },
     });
@@ -44,12 +44,12 @@ async fn table_tracks_envoy_and_survives_its_exit() {
         return;
     };
     let dir = tempfile::tempdir().unwrap();
-    let at = |name: &str| dir.path().join(name);
-    let write = |names: &[&str], tag: &str| {
-        let file = json!({ "resources": [listener(&at("names.sock"), names, tag)] });
-        std::fs::write(at("new"), file.to_string()).unwrap();
+    let path = |name: &str| dir.path().join(name);
+    let write = |names: &[&str], etag: &str| {
+        let file = json!({ "resources": [listener(&path("names.sock"), names, etag)] });
+        std::fs::write(path("new"), file.to_string()).unwrap();
         // Envoy reloads the file only when it is moved into place.
-        std::fs::rename(at("new"), at("lds.json")).unwrap();
+        std::fs::rename(path("new"), path("lds.json")).unwrap();
     };
     let many: Vec<String> = (0..500)
         .map(|index| format!("service-{index}.mesh"))
@@ -58,11 +58,11 @@ async fn table_tracks_envoy_and_survives_its_exit() {
     write(&names, "one");
     let bootstrap = json!({
         "node": { "id": "test", "cluster": "test" },
-        "dynamic_resources": { "lds_config": { "path_config_source": { "path": at("lds.json") } } },
+        "dynamic_resources": { "lds_config": { "path_config_source": { "path": path("lds.json") } } },
     });
-    std::fs::write(at("bootstrap.json"), bootstrap.to_string()).unwrap();
+    std::fs::write(path("bootstrap.json"), bootstrap.to_string()).unwrap();
     let mut command = Command::new(envoy);
-    command.arg("--config-path").arg(at("bootstrap.json"));
+    command.arg("--config-path").arg(path("bootstrap.json"));
     command.args([
         "--disable-hot-restart",
         "--concurrency",
@@ -74,7 +74,7 @@ async fn table_tracks_envoy_and_survives_its_exit() {
     // Polling may start before Envoy does.
     let (sender, mut tables) = watch::channel(None);
     let mut poller = JoinSet::new();
-    poller.spawn(watch_dns_table(at("names.sock"), sender, Arc::default()));
+    poller.spawn(watch_dns_table(path("names.sock"), sender, Arc::default()));
     let mut envoy = Child::spawn(command).await.unwrap();
     let mut wait_for = async |count: usize| {
         let updated = tables.wait_for(|names: &Option<Arc<DnsTable>>| {
@@ -84,8 +84,8 @@ async fn table_tracks_envoy_and_survives_its_exit() {
         assert!(updated.unwrap().is_ok());
     };
     wait_for(500).await;
-    let (socket, tag) = (at("names.sock"), HeaderValue::from_static("one"));
-    assert!(fetch_table(&socket, Some(&tag)).await.unwrap().is_none());
+    let (socket, etag) = (path("names.sock"), HeaderValue::from_static("one"));
+    assert!(fetch_table(&socket, Some(&etag)).await.unwrap().is_none());
 
     names.push("new.mesh");
     write(&names, "two");

@@ -25,13 +25,13 @@ fn page(cluster: &str, hosts: &[(u8, u64, bool)]) -> ClustersPage {
 /// Takes the next report as (last octet, failures, health check failing) entries.
 fn take_report(counts: &mut FailureCounts) -> Vec<(u8, u64, bool)> {
     let entries = counts.unreported.iter();
-    let entries = entries.map(|((_, address), entries)| {
+    let stats = entries.map(|((_, address), stats)| {
         let last = address.to_string();
         let last = last.trim_start_matches("10.0.0.").split(':').next();
         let last = last.unwrap().parse().unwrap();
-        (last, entries.connect_failures, entries.failed_health_check)
+        (last, stats.connect_failures, stats.failed_health_check)
     });
-    let entries = entries.collect();
+    let entries = stats.collect();
     counts.supplement();
     entries
 }

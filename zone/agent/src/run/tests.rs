@@ -42,10 +42,10 @@ fn write(dir: &Path, name: &str, text: &str, mode: u32) -> String {
     path.display().to_string()
 }
 
-fn parse_run(dir: &Path, zone: &StubServer, extra: &[&str]) -> AgentFlags {
+fn parse_flags(dir: &Path, zone: &StubServer, extra: &[&str]) -> AgentFlags {
     let dataplane = write(dir, "dp.yaml", DATAPLANE, 0o600);
     let token = write(dir, "dp.token", "aa.bb.cc\n", 0o600);
-    let ca = write(dir, "ca.crt", &zone.ca, 0o644);
+    let ca = write(dir, "ca.crt", &zone.ca_pem, 0o644);
     let envoy = write(dir, "envoy", ENVOY, 0o755);
     let url = zone.url();
     let mut args = vec!["run", "--cp-address", &url, "--ca-cert-file", &ca];
@@ -66,7 +66,7 @@ async fn bootstrap_is_private_and_request_identifies_proxy() {
     let response = serde_json::json!({ "bootstrap": STANDARD.encode(document) });
     let zone = StubServer::https(&[StubReply::respond(200, &response.to_string())]).await;
     let dir = tempfile::tempdir().unwrap();
-    let run = parse_run(dir.path(), &zone, &["--dataplane-var", "name=gw-1"]);
+    let run = parse_flags(dir.path(), &zone, &["--dataplane-var", "name=gw-1"]);
     let prepared = run.prepare().await.unwrap();
 
     let written = fs::read_to_string(&prepared.bootstrap).unwrap();
@@ -85,7 +85,7 @@ async fn bootstrap_is_private_and_request_identifies_proxy() {
         (&"default".into(), &"gw-1".into())
     );
     assert_eq!(body["dataplaneToken"], "aa.bb.cc");
-    assert_eq!(body["caCert"], zone.ca);
+    assert_eq!(body["caCert"], zone.ca_pem);
     assert_eq!(body["version"]["envoy"]["version"], "1.40.0");
     let resource: Value =
         serde_json::from_str(body["dataplaneResource"].as_str().unwrap()).unwrap();
@@ -118,7 +118,7 @@ async fn proxies_sharing_work_dir_use_distinct_files() {
     let prepare = async |name: String| {
         let variable = format!("name={name}");
         let extra = ["--work-dir", &work_dir, "-v", &variable];
-        parse_run(dir.path(), &zone, &extra)
+        parse_flags(dir.path(), &zone, &extra)
             .prepare()
             .await
             .unwrap()
@@ -152,7 +152,7 @@ async fn invalid_flags_fail_before_contacting_zone() {
         (&["-v", "name=a", "--cp-address", &http], "--cp-address"),
     ];
     for (extra, expected) in cases {
-        let run = parse_run(dir.path(), &zone, &[]);
+        let run = parse_flags(dir.path(), &zone, &[]);
         let run = with_overrides(run, extra);
         let error = run
             .prepare()
@@ -174,7 +174,7 @@ async fn ingress_or_egress_that_cannot_bind_does_not_contact_zone() {
     let occupant = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = occupant.local_addr().unwrap().port();
     let prepare = async |head: &str, address: &str, extra: &[&str]| {
-        let run = parse_run(dir.path(), &zone, extra);
+        let run = parse_flags(dir.path(), &zone, extra);
         let text =
             format!("{{type: {head}, name: x, networking: {{address: {address}, port: {port}}}}}");
         write(dir.path(), "dp.yaml", &text, 0o600);

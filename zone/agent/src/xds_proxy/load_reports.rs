@@ -34,7 +34,7 @@ impl EnrichedLoadReports {
             body,
             failures,
             buffer: BytesMut::new(),
-            started: false,
+            first_message_sent: false,
         };
         Self {
             next: Some(Box::pin(reports.next())),
@@ -64,23 +64,23 @@ struct ReportReader {
     /// Buffered bytes of the next message.
     buffer: BytesMut,
     /// Whether the first message, which only identifies the node, has been forwarded.
-    started: bool,
+    first_message_sent: bool,
 }
 
 impl ReportReader {
     async fn next(mut self) -> (FrameResult, Self) {
-        (self.frame().await, self)
+        (self.read_frame().await, self)
     }
 
-    async fn frame(&mut self) -> FrameResult {
+    async fn read_frame(&mut self) -> FrameResult {
         loop {
-            if let Some(mut message) = self.message() {
-                if self.started && message.first() == Some(&0) {
+            if let Some(mut message) = self.take_message() {
+                if self.first_message_sent && message.first() == Some(&0) {
                     let report = &message[PREFIX_LEN..];
                     let supplement = self.failures.lock().await.supplement(report).await;
                     append(&mut message, &supplement);
                 }
-                self.started = true;
+                self.first_message_sent = true;
                 return Some(Ok(Frame::data(message.freeze())));
             }
             match self.body.frame().await? {
@@ -94,14 +94,14 @@ impl ReportReader {
     }
 
     /// Returns the next message, including its prefix, once it is complete.
-    fn message(&mut self) -> Option<BytesMut> {
-        let length = length(&self.buffer)?;
+    fn take_message(&mut self) -> Option<BytesMut> {
+        let length = message_length(&self.buffer)?;
         (self.buffer.len() >= length).then(|| self.buffer.split_to(length))
     }
 }
 
 /// Returns the length of the message at the start of `buffer`, including its prefix.
-fn length(buffer: &[u8]) -> Option<usize> {
+fn message_length(buffer: &[u8]) -> Option<usize> {
     let length = buffer.get(1..PREFIX_LEN)?.try_into().ok()?;
     usize::try_from(u32::from_be_bytes(length))
         .ok()
@@ -126,7 +126,7 @@ mod tests {
         let mut message = BytesMut::from(&[0, 0, 0, 0, 2, 7, 8][..]);
         append(&mut message, &[9; 300]);
         assert_eq!(message[..PREFIX_LEN], [0, 0, 0, 1, 46]);
-        assert_eq!(length(&message), Some(message.len()));
-        assert_eq!(length(&message[..4]), None);
+        assert_eq!(message_length(&message), Some(message.len()));
+        assert_eq!(message_length(&message[..4]), None);
     }
 }

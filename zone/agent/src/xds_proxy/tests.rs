@@ -31,7 +31,8 @@ async fn each_stream_uses_current_token() {
     let dir = tempfile::tempdir().unwrap();
     let (socket, token) = (dir.path().join("s"), dir.path().join("t"));
     let uri = zone.url().parse().unwrap();
-    let proxy = XdsProxy::open(&socket, &uri, &zone.ca, Some(&token), None, admin(&dir)).unwrap();
+    let proxy =
+        XdsProxy::open(&socket, &uri, &zone.ca_pem, Some(&token), None, admin(&dir)).unwrap();
 
     let rejected = open_stream(&socket).await;
     assert_eq!(rejected.headers()["grpc-status"], UNAVAILABLE);
@@ -69,7 +70,7 @@ async fn token_from_pipe_is_reused() {
     let uri = zone.url().parse().unwrap();
     let token = Some(RedactedString::new("aa.bb.cc"));
     let admin = admin(&dir);
-    let _proxy = XdsProxy::open(&socket, &uri, &zone.ca, Some(&empty), token, admin).unwrap();
+    let _proxy = XdsProxy::open(&socket, &uri, &zone.ca_pem, Some(&empty), token, admin).unwrap();
     open_stream(&socket).await;
     assert_eq!(zone.requests()[0].headers[AUTHORIZATION], "aa.bb.cc");
 }
@@ -97,8 +98,8 @@ async fn unreachable_zone_returns_unavailable() {
 #[test]
 fn grpc_message_is_decoded_and_escaped() {
     assert_eq!(
-        decode(b"Dataplane a/b%3A 100%25 %zz"),
+        decode_grpc_message(b"Dataplane a/b%3A 100%25 %zz"),
         "Dataplane a/b: 100% %zz"
     );
-    assert_eq!(decode(b"a%0Ab"), "a\\nb");
+    assert_eq!(decode_grpc_message(b"a%0Ab"), "a\\nb");
 }

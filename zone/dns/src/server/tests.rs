@@ -249,13 +249,13 @@ async fn upstream_query_ids_and_ports_are_random() {
     let (public, mut queries) = fake_upstream(Behavior::Answer([192, 0, 2, 1])).await;
     let fixture = start_server(vec![public]).await;
     let same = build_query("example.com");
-    let mut seen = Vec::new();
+    let mut received = Vec::new();
     for _ in 0..20 {
         query_udp(LOOPBACK, fixture.port, &same).await;
-        seen.push(queries.recv().await.unwrap());
+        received.push(queries.recv().await.unwrap());
     }
-    let mut ids: Vec<u16> = seen.iter().map(|(_, id)| *id).collect();
-    let mut ports: Vec<u16> = seen.iter().map(|(from, _)| from.port()).collect();
+    let mut ids: Vec<u16> = received.iter().map(|(_, id)| *id).collect();
+    let mut ports: Vec<u16> = received.iter().map(|(from, _)| from.port()).collect();
     for numbers in [&mut ids, &mut ports] {
         let sequential = numbers
             .windows(2)

@@ -39,13 +39,13 @@ mod tests {
 
     #[test]
     fn decoder_joins_lines_across_frames() {
-        let mut lines = WatchDecoder::default();
-        assert_eq!(lines.push(b"{\"a\""), Ok(vec![]));
+        let mut decoder = WatchDecoder::default();
+        assert_eq!(decoder.push(b"{\"a\""), Ok(vec![]));
         assert_eq!(
-            lines.push(b":1}\n\n{}\n{"),
+            decoder.push(b":1}\n\n{}\n{"),
             Ok(vec![b"{\"a\":1}".to_vec(), b"{}".to_vec()])
         );
-        assert_eq!(lines.push(b"}\n"), Ok(vec![b"{}".to_vec()]));
-        assert!(lines.push(&vec![b'x'; MAX_LINE_BYTES + 1]).is_err());
+        assert_eq!(decoder.push(b"}\n"), Ok(vec![b"{}".to_vec()]));
+        assert!(decoder.push(&vec![b'x'; MAX_LINE_BYTES + 1]).is_err());
     }
 }

@@ -1,6 +1,6 @@
-//! Client for the admin socket in the control plane's data directory. It issues an admin token to a
-//! local user, even if all other tokens are
-//! invalid. The server is in `torii-api`, which this crate does not otherwise need.
+//! Client for the admin socket in the control plane's data directory. The socket issues an admin
+//! token to a local user, even if all other tokens are invalid. The server is in `torii-api`, which
+//! this crate does not otherwise need.
 
 use std::fs::File;
 use std::io;

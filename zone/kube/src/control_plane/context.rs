@@ -119,12 +119,12 @@ impl ControlPlaneClient {
 }
 
 /// Gets a new admin token from the admin socket and replaces the old one on disk. Used when the old
-/// token was revoked or its signing key was
-/// deleted. Access to the data directory already implies admin access.
-async fn reissue_token(file: &Path, old: &str) -> Result<String, String> {
+/// token was revoked or its signing key was deleted. Access to the data directory already implies
+/// admin access.
+async fn reissue_token(file: &Path, old_token: &str) -> Result<String, String> {
     let dir = file.parent().unwrap_or_else(|| Path::new(""));
-    let new = admin_socket::request_token(dir, ADMIN_TOKEN_TTL).await;
-    let new = new.map_err(|error| {
+    let new_token = admin_socket::request_token(dir, ADMIN_TOKEN_TTL).await;
+    let new_token = new_token.map_err(|error| {
         let file = file.display();
         format!(
             "the control plane rejected the token in {file}, and issuing a new one failed: {error}"
@@ -133,12 +133,12 @@ async fn reissue_token(file: &Path, old: &str) -> Result<String, String> {
     let save = || {
         let text = fs::read_to_string(file)?;
         // A context without a token was written by hand and is left unchanged.
-        if !old.is_empty() {
-            write_private(file, text.replace(old, &new).as_bytes())?;
+        if !old_token.is_empty() {
+            write_private(file, text.replace(old_token, &new_token).as_bytes())?;
         }
         let token_file = dir.join(ADMIN_TOKEN_FILE);
         if token_file.exists() {
-            write_private(&token_file, new.as_bytes())?;
+            write_private(&token_file, new_token.as_bytes())?;
         }
         Ok::<_, std::io::Error>(())
     };
@@ -150,7 +150,7 @@ async fn reissue_token(file: &Path, old: &str) -> Result<String, String> {
             tracing::warn!(%error, "failed to save the new admin token; the next start will request another")
         }
     }
-    Ok(new)
+    Ok(new_token)
 }
 
 /// Parses a control plane URL. Requires HTTPS except on loopback, because requests carry the admin

@@ -64,7 +64,7 @@ impl ProxyKeys {
     }
 
     /// Returns `true` if the newest key was already in use at `time`, or the keys are not loaded
-    /// yet. A close call returns `false`, because
+    /// yet. A key created within `KEY_ACTIVATION_MARGIN` before `time` counts as changed, because
     /// reissuing a token is cheap.
     pub(crate) fn is_unchanged_since(&self, mesh: &str, time: Timestamp) -> bool {
         let is_older = |key: ProxyKey| time.duration_since(key.created) > KEY_ACTIVATION_MARGIN;

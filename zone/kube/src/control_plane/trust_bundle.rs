@@ -1,8 +1,7 @@
-//! Follows CA rotation of the global control plane (`torii global ca --rotate`, decision 004).
+//! Handles CA rotation of the global control plane (`torii global ca --rotate`, decision 004).
 //!
 //! The context file has only the initial CA. The node directory next to it has the current trust
-//! bundle, including rotations that happened
-//! while this process was not running.
+//! bundle, including rotations that happened while this process was not running.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,9 +42,9 @@ impl ConnectedControlPlane {
     }
 
     /// Reports that this client trusts the bundle with `digest`. The global control plane waits for
-    /// this before it presents a certificate from a
-    /// new CA. Without a node directory the client cannot load new CAs, so it reports nothing and
-    /// the operator is warned that it would be cut off.
+    /// this before it presents a certificate from a new CA. Without a node directory the client
+    /// cannot load new CAs, so it reports nothing and the operator is warned that it would be cut
+    /// off.
     pub(crate) async fn ack_trust_bundle(&self, digest: &str) -> Result<(), ControlPlaneError> {
         if self.ca_file.is_none() {
             return Ok(());

@@ -19,17 +19,17 @@ impl ControlPlaneClient {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
         let mut after = None;
         loop {
-            let changes = match after {
+            let batch = match after {
                 Some(after) => self.changes(kinds, after).await,
                 // Start at the current revision, because all objects are written once after startup
                 // anyway.
                 None => self.current_revision().await,
             };
-            match changes {
-                Ok(changes) => {
+            match batch {
+                Ok(batch) => {
                     backoff.reset();
-                    after = Some(changes.revision);
-                    if !on_change(changes).await {
+                    after = Some(batch.revision);
+                    if !on_change(batch).await {
                         return;
                     }
                 }

@@ -15,7 +15,7 @@ pub(super) fn definition() -> Value {
         "schema": { "openAPIV3Schema": {
             "type": "object",
             "description": "MeshGatewayInstance manages a Deployment and a Service that serve a MeshGateway.",
-            "properties": { "spec": spec(), "status": status() },
+            "properties": { "spec": spec_schema(), "status": status_schema() },
         } },
         "subresources": {
             "status": {},
@@ -43,7 +43,7 @@ pub(super) fn definition() -> Value {
     )
 }
 
-fn spec() -> Value {
+fn spec_schema() -> Value {
     json!({
         "type": "object",
         "properties": {
@@ -66,12 +66,12 @@ fn spec() -> Value {
                 "default": "LoadBalancer",
                 "description": "Type of the Service that exposes the gateway pods.",
             },
-            "resources": resources(),
+            "resources": resources_schema(),
             "serviceTemplate": {
                 "type": "object",
                 "description": "Additional settings for the Service.",
                 "properties": {
-                    "metadata": metadata(),
+                    "metadata": metadata_schema(),
                     "spec": {
                         "type": "object",
                         "properties": {
@@ -87,13 +87,13 @@ fn spec() -> Value {
             "podTemplate": {
                 "type": "object",
                 "description": "Additional settings for the gateway pods.",
-                "properties": { "metadata": metadata(), "spec": pod() },
+                "properties": { "metadata": metadata_schema(), "spec": pod_spec_schema() },
             },
         },
     })
 }
 
-fn pod() -> Value {
+fn pod_spec_schema() -> Value {
     json!({
         "type": "object",
         "properties": {
@@ -115,7 +115,7 @@ fn pod() -> Value {
     })
 }
 
-fn metadata() -> Value {
+fn metadata_schema() -> Value {
     let string_map = json!({ "type": "object", "additionalProperties": { "type": "string" } });
     json!({
         "type": "object",
@@ -123,7 +123,7 @@ fn metadata() -> Value {
     })
 }
 
-fn resources() -> Value {
+fn resources_schema() -> Value {
     let quantities = json!({
         "type": "object",
         "additionalProperties": {
@@ -152,7 +152,7 @@ fn resources() -> Value {
     })
 }
 
-fn status() -> Value {
+fn status_schema() -> Value {
     json!({
         "type": "object",
         "properties": {

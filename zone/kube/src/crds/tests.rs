@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::{definitions, to_yaml};
 
 fn crd_for(kind: &str) -> Value {
-    let name = |definition: &Value| definition["spec"]["names"]["kind"] == kind;
-    definitions().into_iter().find(name).unwrap()
+    let has_kind = |definition: &Value| definition["spec"]["names"]["kind"] == kind;
+    definitions().into_iter().find(has_kind).unwrap()
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Fences the previous leader if it is still running.
 //!
 //! A leader that is cut off from the API server does not know that it has lost the Lease, and would
-//! keep serving stale cluster state to its
-//! proxies. The new leader therefore contacts it directly. The old control plane returns a final
-//! snapshot and exits.
+//! keep serving stale cluster state to its proxies. The new leader therefore contacts it directly.
+//! The old control plane returns a final snapshot and exits.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -26,8 +25,8 @@ use crate::config::FailoverFlags;
 const FENCING_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Asks the pod `previous` to step down, retrying until it responds, is not found, or the timeout
-/// expires. Its final snapshot is saved unless
-/// `leader_file` exists, which means that this pod already has newer state.
+/// expires. Its final snapshot is saved unless `leader_file` exists, which means that this pod
+/// already has newer state.
 pub(super) async fn fence_previous_leader(
     api: &ClusterApi,
     flags: &FailoverFlags,
@@ -88,12 +87,12 @@ async fn request_step_down(
     let ip: IpAddr = ip
         .parse()
         .map_err(|_| "the pod has no IP address".to_owned())?;
-    let zone = ZoneIdentitySecret::fetch(api, &flags.namespace).await;
-    let zone = zone.map_err(|error| error.to_string())?;
-    let zone = zone
+    let secret = ZoneIdentitySecret::fetch(api, &flags.namespace).await;
+    let secret = secret.map_err(|error| error.to_string())?;
+    let client = secret
         .ok_or("no leader has been elected yet")?
         .pod_client(ip, address)?;
-    let snapshot = zone.step_down(&flags.identity).await;
+    let snapshot = client.step_down(&flags.identity).await;
     snapshot.map(Some).map_err(|error| error.to_string())
 }
 

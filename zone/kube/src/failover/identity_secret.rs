@@ -55,8 +55,7 @@ pub(super) fn watch_target(namespace: &str) -> WatchTarget {
 }
 
 /// Returns `true` if the Secret was deleted or modified and must be saved again. Otherwise the next
-/// leader would start with an outdated or a
-/// new identity.
+/// leader would start with an outdated or a new identity.
 pub(super) fn needs_save(event: &WatcherEvent<Value>, dir: &Path, pod: &str) -> bool {
     let stored = match event {
         WatcherEvent::Listed(secrets) => secrets.first(),
@@ -80,8 +79,8 @@ pub(super) async fn record_leader(
     leader: &str,
 ) -> Result<(), ApiError> {
     let secrets = Collection::builtin::<Secret>(Some(namespace));
-    let leader = BTreeMap::from([(LAST_LEADER_ANNOTATION.to_owned(), leader.to_owned())]);
-    match api.annotate(&secrets, SECRET_NAME, &leader).await {
+    let annotations = BTreeMap::from([(LAST_LEADER_ANNOTATION.to_owned(), leader.to_owned())]);
+    match api.annotate(&secrets, SECRET_NAME, &annotations).await {
         // Without the Secret only the initial leader can start, and it has its own store.
         Err(error) if error.is_not_found() => Ok(()),
         result => result,
@@ -213,8 +212,7 @@ impl ZoneIdentitySecret {
     }
 
     /// Restores the identity files into a data directory. The store is deleted unless `pod` was the
-    /// last leader, because a stale store would
-    /// resurrect old resources.
+    /// last leader, because a stale store would resurrect old resources.
     ///
     /// # Errors
     /// Fails if the directory cannot be modified.

@@ -30,9 +30,8 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay before retrying a failed Kubernetes write.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Time that a new leader gets to become ready. The global control plane accepts it once it detects
-/// that the old leader is gone, which takes
-/// 30 seconds after a node failure. A pod that is still not ready much later cannot reach the
-/// global control plane.
+/// that the old leader is gone, which takes 30 seconds after a node failure. A pod that is still
+/// not ready much later cannot reach the global control plane.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LeaderTasks<'a> {
@@ -41,16 +40,15 @@ pub(super) struct LeaderTasks<'a> {
     /// Path of the file that marks this pod as the last leader.
     pub(super) leader_file: PathBuf,
     /// Name of the previous leader, if there was one.
-    pub(super) previous: Option<String>,
+    pub(super) previous_leader: Option<String>,
 }
 
 impl LeaderTasks<'_> {
     /// Waits for the control plane and then publishes this pod as the leader. Returns only if a new
-    /// leader does not become ready in time, so that
-    /// another pod can try.
+    /// leader does not become ready in time, so that another pod can try.
     pub(super) async fn serve(self) {
-        let is_takeover =
-            (self.previous.as_ref()).is_some_and(|previous| *previous != self.flags.identity);
+        let is_takeover = (self.previous_leader.as_ref())
+            .is_some_and(|previous| *previous != self.flags.identity);
         let ready = self.wait_until_ready();
         if is_takeover {
             if tokio::time::timeout(READY_TIMEOUT, ready).await.is_err() {
@@ -70,8 +68,7 @@ impl LeaderTasks<'_> {
     }
 
     /// Deletes Dataplanes whose pods no longer exist. The zone's state can be as old as the
-    /// previous leader's last write, so this runs before
-    /// proxies are routed to this pod.
+    /// previous leader's last write, so this runs before proxies are routed to this pod.
     async fn gc_dataplanes(&self) -> Result<(), String> {
         let zone = ConnectedControlPlane::connect(&self.flags.data_dir.join(CONTEXT_FILE)).await?;
         let namespace = &self.flags.namespace;
@@ -104,9 +101,9 @@ impl LeaderTasks<'_> {
         let mut watcher = DirWatcher::new(&self.flags.data_dir);
         let (mut announced, mut saved, mut last_reason) = (false, None, String::new());
         loop {
-            let failed = self.publish_once(&mut announced, &mut saved).await.err();
-            let must_retry = failed.is_some();
-            if let Some(reason) = failed.filter(|reason| *reason != last_reason) {
+            let error = self.publish_once(&mut announced, &mut saved).await.err();
+            let must_retry = error.is_some();
+            if let Some(reason) = error.filter(|reason| *reason != last_reason) {
                 tracing::warn!(reason, "failed to publish leader state; retrying");
                 last_reason = reason;
             }
@@ -150,7 +147,7 @@ impl LeaderTasks<'_> {
         saved: &mut Option<ZoneIdentityFiles>,
     ) -> Result<(), String> {
         let to_message = |error: ApiError| error.to_string();
-        let result = self.save(saved).await;
+        let result = self.save_identity(saved).await;
         if !*announced {
             if result.is_err() {
                 // Proxies need a leader even if no other pod could take over from it.
@@ -174,7 +171,7 @@ impl LeaderTasks<'_> {
     }
 
     /// Saves the identity files to the Secret if they have changed.
-    async fn save(&self, saved: &mut Option<ZoneIdentityFiles>) -> Result<(), String> {
+    async fn save_identity(&self, saved: &mut Option<ZoneIdentityFiles>) -> Result<(), String> {
         let files =
             ZoneIdentityFiles::load(&self.flags.data_dir).map_err(|error| error.to_string())?;
         if !files.is_complete() || saved.as_ref() == Some(&files) {
@@ -248,12 +245,12 @@ mod tests {
             api,
             flags,
             leader_file: dir.join("lead.yaml"),
-            previous: None,
+            previous_leader: None,
         }
     }
 
     #[tokio::test]
-    async fn identity_secret_follows_files_and_is_restored() {
+    async fn identity_secret_tracks_files_and_is_restored() {
         let (cluster, api) = FakeApiServer::start().await;
         let dir = tempfile::tempdir().unwrap();
         write_files(dir.path(), "first");

@@ -20,8 +20,8 @@ use crate::run::RunError;
 /// Name of the Lease that the zone's leader holds.
 const LEASE_NAME: &str = "torii-zone";
 /// File in the data directory from which `torii-kube run` reads the control plane's context. It
-/// exists only if this pod was the last leader,
-/// so the pod can resume while the API server is unavailable.
+/// exists only if this pod was the last leader, so the pod can resume while the API server is
+/// unavailable.
 const LEADER_FILE: &str = "lead.yaml";
 /// If the API server is unavailable for this long, the last leader resumes without the Lease.
 const API_OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -197,10 +197,10 @@ impl Candidate {
     }
 
     /// Runs the leader's tasks. Returns when this pod must step down.
-    async fn lead(&mut self, previous: Option<String>) {
+    async fn lead(&mut self, previous_leader: Option<String>) {
         let (api, flags) = (&self.api, &self.flags);
         let leader_file = flags.data_dir.join(LEADER_FILE);
-        let predecessor = previous.clone().filter(|pod| *pod != flags.identity);
+        let predecessor = previous_leader.clone().filter(|pod| *pod != flags.identity);
         let fencing = async {
             if let Some(pod) = &predecessor {
                 fence_previous_leader(api, flags, &leader_file, pod).await;
@@ -211,7 +211,7 @@ impl Candidate {
             api,
             flags,
             leader_file: leader_file.clone(),
-            previous,
+            previous_leader,
         };
         tokio::select! {
             () = self.elector.hold_until_lost() => tracing::warn!("lost the Lease to another pod; stopping the control plane"),

@@ -1,6 +1,5 @@
 //! Snapshot of the leader's store that a standby pod keeps. The standby starts from it if the
-//! leader is lost while the global control plane
-//! is unreachable.
+//! leader fails while the global control plane is unreachable.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -26,15 +25,15 @@ const INTERVAL_FACTOR: u32 = 20;
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time that the leader may have run since the last snapshot. It exceeds the two minutes
-/// after which a leader without any state yields
-/// to other pods, because their snapshots are needed then.
+/// after which a leader without any state yields to other pods, because their snapshots are needed
+/// then.
 const MAX_STALENESS: Duration = Duration::from_secs(180);
 
 /// Replicates the leader's state to the snapshot file.
 pub(super) struct StandbySnapshot {
     api: ClusterApi,
     namespace: String,
-    leader: Option<Uri>,
+    leader_address: Option<Uri>,
     dir: PathBuf,
     contact: Mutex<LeaderContact>,
 }
@@ -79,7 +78,7 @@ impl StandbySnapshot {
         Self {
             api,
             namespace: flags.namespace.clone(),
-            leader: flags.leader_address.clone(),
+            leader_address: flags.leader_address.clone(),
             dir: flags.data_dir.clone(),
             contact: Mutex::default(),
         }
@@ -87,19 +86,20 @@ impl StandbySnapshot {
 
     /// Keeps the snapshot in sync with the leader. Never returns.
     pub(super) async fn run(&self) -> Infallible {
-        let Some(leader) = &self.leader else {
+        let Some(leader_address) = &self.leader_address else {
             return std::future::pending().await;
         };
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
-        let (mut last_reason, mut since, mut warned) = (String::new(), Instant::now(), false);
+        let (mut last_reason, mut failing_since, mut warned) =
+            (String::new(), Instant::now(), false);
         loop {
-            let Err(reason) = self.replicate(leader).await;
+            let Err(reason) = self.replicate(leader_address).await;
             if std::mem::take(&mut self.contact().is_replicating) {
                 backoff.reset();
-                (since, warned) = (Instant::now(), false);
+                (failing_since, warned) = (Instant::now(), false);
             }
-            // A lost leader would have been replaced by now.
-            if !warned && since.elapsed() > MAX_INTERVAL {
+            // A failed leader would have been replaced by now.
+            if !warned && failing_since.elapsed() > MAX_INTERVAL {
                 tracing::warn!(
                     reason,
                     "standby snapshot is not being replicated; this pod cannot take over while the global control plane is unreachable"
@@ -114,15 +114,15 @@ impl StandbySnapshot {
         }
     }
 
-    async fn replicate(&self, leader: &Uri) -> Result<Infallible, String> {
-        let zone = ZoneIdentitySecret::fetch(&self.api, &self.namespace).await;
-        let zone = zone.map_err(|error| error.to_string())?;
-        let zone = zone
+    async fn replicate(&self, leader_address: &Uri) -> Result<Infallible, String> {
+        let secret = ZoneIdentitySecret::fetch(&self.api, &self.namespace).await;
+        let secret = secret.map_err(|error| error.to_string())?;
+        let client = secret
             .ok_or("no leader has been elected yet")?
-            .client(leader)?;
+            .client(leader_address)?;
         loop {
             let started = Instant::now();
-            let snapshot = zone.standby_snapshot().await;
+            let snapshot = client.standby_snapshot().await;
             let (snapshot, revision) = snapshot.map_err(|error| error.to_string())?;
             let interval = (started.elapsed() * INTERVAL_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL);
             let (dir, renewed) = (self.dir.clone(), self.contact().renewed);
@@ -138,20 +138,20 @@ impl StandbySnapshot {
             self.contact().is_replicating = true;
             // Writes on the leader may be waiting for this acknowledgment. An older leader rejects
             // it as an unknown request.
-            if let Err(error) = zone.ack_standby_snapshot(revision).await
+            if let Err(error) = client.ack_standby_snapshot(revision).await
                 && error.rejection().is_none()
             {
                 return Err(error.to_string());
             }
-            let newer = zone.wait_for_revision_after(revision).await;
+            let newer = client.wait_for_revision_after(revision).await;
             newer.map_err(|error| error.to_string())?;
             tokio::time::sleep_until(started + interval).await;
         }
     }
 
     /// Records another pod's last Lease renewal, by that pod's clock. While replication works, this
-    /// time becomes the snapshot's mtime, so the
-    /// snapshot's age is known even after this pod restarts.
+    /// time becomes the snapshot's mtime, so the snapshot's age is known even after this pod
+    /// restarts.
     pub(super) fn on_leader_renewal(&self, renewed: Option<SystemTime>) -> io::Result<()> {
         let mut contact = self.contact();
         contact.renewed = renewed.or(contact.renewed);

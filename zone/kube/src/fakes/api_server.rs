@@ -53,7 +53,7 @@ impl FakeApiServer {
                 .to_owned()
         };
         let key = (plural.to_owned(), text("namespace"), text("name"));
-        self.change(&key, |_| object.clone());
+        self.update_object(&key, |_| object.clone());
     }
 
     pub(crate) fn delete(&self, plural: &str, namespace: &str, name: &str) {
@@ -104,21 +104,21 @@ impl FakeApiServer {
         let mut changes = self.changes.subscribe();
         loop {
             changes.borrow_and_update();
-            if predicate(&self.all(plural)) {
+            if predicate(&self.objects_of_kind(plural)) {
                 return;
             }
             changes.changed().await.unwrap();
         }
     }
 
-    fn all(&self, plural: &str) -> Vec<Value> {
+    fn objects_of_kind(&self, plural: &str) -> Vec<Value> {
         let storage = self.storage.lock().unwrap();
         let all = storage.objects.iter();
         let all = all.filter(|(key, _)| key.0 == plural);
         all.map(|(_, object)| object.clone()).collect()
     }
 
-    fn change(&self, key: &ObjectKey, change: impl FnOnce(Value) -> Value) -> Value {
+    fn update_object(&self, key: &ObjectKey, change: impl FnOnce(Value) -> Value) -> Value {
         let mut storage = self.storage.lock().unwrap();
         let before = storage.objects.get(key).cloned().unwrap_or_default();
         let mut after = change(before.clone());
@@ -155,7 +155,7 @@ impl FakeApiServer {
         // read.
         let version = self.storage.lock().unwrap().version.to_string();
         json_response(
-            json!({ "metadata": { "resourceVersion": version }, "items": self.all(plural) }),
+            json!({ "metadata": { "resourceVersion": version }, "items": self.objects_of_kind(plural) }),
         )
     }
 
@@ -200,8 +200,7 @@ fn is_read_only(object: &Value) -> bool {
 }
 
 /// Returns `true` if an existing port has the same name as an applied port but a different number.
-/// Ports are merged by number, so the result
-/// would have a duplicate name.
+/// Ports are merged by number, so the result would have a duplicate name.
 fn has_port_conflict(before: &Value, patch: &Value) -> bool {
     let ports = |object: &Value| {
         object["spec"]["ports"]
@@ -290,7 +289,7 @@ async fn handle(
     {
         return StatusCode::UNPROCESSABLE_ENTITY.into_response();
     }
-    json_response(cluster.change(&object_key, |object| merge_patch(object, patch)))
+    json_response(cluster.update_object(&object_key, |object| merge_patch(object, patch)))
 }
 
 /// Applies a JSON merge patch. Lists are replaced.

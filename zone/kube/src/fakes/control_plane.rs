@@ -20,7 +20,7 @@ pub(super) struct FakeControlPlane {
     changes: watch::Sender<usize>,
     gateways: Value,
     /// Serial of the current signing key of the mesh `keyed`.
-    key: watch::Sender<u64>,
+    key_serial: watch::Sender<u64>,
 }
 
 impl FakeControlPlane {
@@ -29,7 +29,7 @@ impl FakeControlPlane {
             requests: Arc::default(),
             changes: watch::Sender::new(0),
             gateways,
-            key: watch::Sender::new(1),
+            key_serial: watch::Sender::new(1),
         };
         let router = Router::new().fallback(handle).with_state(fake.clone());
         (fake, ControlPlaneClient::new(super::serve(router).await))
@@ -53,8 +53,8 @@ impl FakeControlPlane {
 
     /// Rotates the signing key. All keys report the same old creation time, so only the serial
     /// distinguishes them.
-    pub(super) fn rotate(&self) {
-        self.key.send_modify(|serial| *serial += 1);
+    pub(super) fn rotate_key(&self) {
+        self.key_serial.send_modify(|serial| *serial += 1);
     }
 
     fn record(&self, line: String) {
@@ -83,7 +83,7 @@ async fn handle(
         (Method::GET, "/torii/status") => json!({ "role": "zone", "name": "east", "zones": zones }),
         // The key serial doubles as the revision of Secrets.
         (Method::GET, "/secrets") => {
-            let serial = *fake.key.borrow();
+            let serial = *fake.key_serial.borrow();
             let name = format!("dataplane-token-signing-key-keyed-{serial}");
             let key =
                 json!({ "mesh": "keyed", "name": name, "creationTime": "2020-01-01T00:00:00Z" });
@@ -94,7 +94,7 @@ async fn handle(
                 .into_response();
         }
         (Method::GET, "/torii/watch") if uri.query() == Some("after=1&kind=Secret") => {
-            let mut key = fake.key.subscribe();
+            let mut key = fake.key_serial.subscribe();
             key.wait_for(|serial| *serial > 1).await.unwrap();
             return "{\"revision\": 2, \"resync\": true, \"changes\": []}\n".into_response();
         }
@@ -106,7 +106,7 @@ async fn handle(
             return StatusCode::NOT_FOUND.into_response();
         }
         (Method::POST, "/tokens/dataplane") if body["mesh"] == "keyed" => {
-            return format!("key.{}.cc", *fake.key.borrow()).into_response();
+            return format!("key.{}.cc", *fake.key_serial.borrow()).into_response();
         }
         (Method::POST, "/tokens/dataplane") => return "aa.bb.cc".into_response(),
         (Method::PUT, "/torii/resources") => {

@@ -203,26 +203,29 @@ async fn objects_are_synced_and_get_status() {
     });
     let scenario = async {
         fake.wait_for_request(r#"write "MeshGateway" "good""#).await;
-        let good = cluster
+        let accepted = cluster
             .wait_for(("meshgateways", "", "good"), |object| {
                 condition(object, "Served").0 == "True"
             })
             .await;
-        assert_eq!(condition(&good, "Accepted"), ("True", "Accepted"));
+        assert_eq!(condition(&accepted, "Accepted"), ("True", "Accepted"));
         assert_eq!(
-            (&good["status"]["served"], &good["status"]["revision"]),
+            (
+                &accepted["status"]["served"],
+                &accepted["status"]["revision"]
+            ),
             (&"1/1".into(), &7.into())
         );
-        let bad = cluster
+        let rejected = cluster
             .wait_for(("meshgateways", "", "bad"), |object| {
                 condition(object, "Accepted").0 == "False"
             })
             .await;
         assert_eq!(
-            bad["status"]["conditions"][0]["message"],
+            rejected["status"]["conditions"][0]["message"],
             "spec.wrong: must not be"
         );
-        assert_eq!(condition(&bad, "Served"), ("False", "Invalid"));
+        assert_eq!(condition(&rejected, "Served"), ("False", "Invalid"));
         cluster.delete("meshgateways", "", "bad");
         cluster.delete("meshgateways", "", "good");
         fake.wait_for_request("DELETE /meshes/default/meshgateways/good")
@@ -406,7 +409,7 @@ async fn key_rotation_reissues_recent_pod_token() {
     };
     let scenario = async {
         wait_for_token("key.1.cc").await;
-        fake.rotate();
+        fake.rotate_key();
         wait_for_token("key.2.cc").await;
     };
     tokio::select! {

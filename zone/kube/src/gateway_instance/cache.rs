@@ -18,7 +18,7 @@ pub(super) const SERVICE: &str = "Service";
 pub(super) const DEPLOYMENT: &str = "Deployment";
 
 /// Namespace and name.
-pub(super) type Id = (String, String);
+pub(super) type NamespacedName = (String, String);
 
 /// A change to one of the inputs of the desired state.
 #[expect(clippy::large_enum_variant, reason = "events are consumed immediately")]
@@ -35,15 +35,15 @@ pub(super) enum CacheEvent {
 /// is reconciled before all are set.
 #[derive(Default)]
 pub(super) struct InstanceCache {
-    pub(super) instances: Option<BTreeMap<Id, GatewayInstance>>,
-    pub(super) services: Option<BTreeMap<Id, ObservedService>>,
-    pub(super) deployments: Option<BTreeMap<Id, ObservedDeployment>>,
-    pub(super) namespaces: Option<BTreeMap<Id, NamespaceMeta>>,
+    pub(super) instances: Option<BTreeMap<NamespacedName, GatewayInstance>>,
+    pub(super) services: Option<BTreeMap<NamespacedName, ObservedService>>,
+    pub(super) deployments: Option<BTreeMap<NamespacedName, ObservedDeployment>>,
+    pub(super) namespaces: Option<BTreeMap<NamespacedName, NamespaceMeta>>,
     pub(super) gateways: Option<Arc<[GatewayPorts]>>,
     keys: ProxyKeys,
     /// Owned objects that were deleted, by instance and kind. They are recreated even if the
     /// desired state has not changed.
-    deleted: BTreeSet<(Id, &'static str)>,
+    deleted: BTreeSet<(NamespacedName, &'static str)>,
     duplicates: InstancesByGateway,
 }
 
@@ -71,7 +71,7 @@ pub(super) struct AppliedManifest {
 
 /// An instance and all inputs of its desired state.
 pub(super) struct ReconcileInput {
-    pub(super) id: Id,
+    pub(super) id: NamespacedName,
     pub(super) instance: GatewayInstance,
     pub(super) namespace: Option<NamespaceMeta>,
     pub(super) gateways: Arc<[GatewayPorts]>,
@@ -79,11 +79,11 @@ pub(super) struct ReconcileInput {
     pub(super) state: ReconcileResult,
 }
 
-fn observed_id(meta: &ObservedMeta) -> Id {
+fn observed_id(meta: &ObservedMeta) -> NamespacedName {
     (meta.namespace.clone(), meta.name.clone())
 }
 
-fn object_id(meta: &ObjectMeta) -> Id {
+fn object_id(meta: &ObjectMeta) -> NamespacedName {
     (
         meta.namespace.clone().unwrap_or_default(),
         meta.name.clone().unwrap_or_default(),
@@ -92,14 +92,14 @@ fn object_id(meta: &ObjectMeta) -> Id {
 
 /// Applies a watch event to `store`. Returns the IDs of the updated and of the deleted objects.
 fn apply_event<K>(
-    store: &mut Option<BTreeMap<Id, K>>,
+    store: &mut Option<BTreeMap<NamespacedName, K>>,
     change: WatcherEvent<K>,
-    id: fn(&K) -> Id,
-) -> (BTreeSet<Id>, BTreeSet<Id>) {
+    id: fn(&K) -> NamespacedName,
+) -> (BTreeSet<NamespacedName>, BTreeSet<NamespacedName>) {
     let mut removed = BTreeSet::new();
-    let updated: BTreeSet<Id> = match change {
+    let updated: BTreeSet<NamespacedName> = match change {
         WatcherEvent::Listed(objects) => {
-            let objects: BTreeMap<Id, K> = objects
+            let objects: BTreeMap<NamespacedName, K> = objects
                 .into_iter()
                 .map(|object| (id(&object), object))
                 .collect();
@@ -131,10 +131,10 @@ impl InstanceCache {
     pub(super) fn update(
         &mut self,
         event: CacheEvent,
-        results: &mut BTreeMap<Id, ReconcileResult>,
-    ) -> BTreeSet<Id> {
+        results: &mut BTreeMap<NamespacedName, ReconcileResult>,
+    ) -> BTreeSet<NamespacedName> {
         let (deleted, instances) = (&mut self.deleted, self.instances.as_ref());
-        let mut mark_deleted = |removed: BTreeSet<Id>, kind| {
+        let mut mark_deleted = |removed: BTreeSet<NamespacedName>, kind| {
             let owned = removed
                 .iter()
                 .filter(|id| instances.is_some_and(|all| all.contains_key(*id)));
@@ -196,7 +196,7 @@ impl InstanceCache {
             .collect()
     }
 
-    fn instance_ids(&self) -> BTreeSet<Id> {
+    fn instance_ids(&self) -> BTreeSet<NamespacedName> {
         self.instances
             .iter()
             .flat_map(BTreeMap::keys)
@@ -216,7 +216,7 @@ impl InstanceCache {
     /// has not synced.
     pub(super) fn reconcile_input(
         &mut self,
-        id: &Id,
+        id: &NamespacedName,
         state: Option<&ReconcileResult>,
     ) -> Option<ReconcileInput> {
         let mut state = state.cloned().unwrap_or_default();

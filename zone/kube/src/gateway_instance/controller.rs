@@ -24,14 +24,14 @@ use torii_resource::kinds::MeshGateway;
 use torii_runtime::{Backoff, clock};
 
 use super::cache::{
-    AppliedManifest, CacheEvent, DEPLOYMENT, Id, InstanceCache, ReconcileInput, ReconcileResult,
-    SERVICE,
+    AppliedManifest, CacheEvent, DEPLOYMENT, InstanceCache, NamespacedName, ReconcileInput,
+    ReconcileResult, SERVICE,
 };
 use super::desired::{DesiredInstance, GatewaySettings, InstanceError, desired_state};
 use super::gateway::GatewayPorts;
 use super::pod_failures;
 use super::spec::{GatewayInstance, NamespaceMeta};
-use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, secret};
+use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, build_secret};
 use crate::api::{
     ApiError, ClusterApi, Collection, FIELD_MANAGER, WatchTarget, WatcherEvent, watch_objects,
 };
@@ -106,8 +106,8 @@ pub(crate) async fn run(context: InstanceContext) {
     }));
     let context = Arc::new(context);
     let mut cache = InstanceCache::default();
-    let mut results: BTreeMap<Id, ReconcileResult> = BTreeMap::new();
-    let (mut due, mut in_flight) = (BTreeMap::<Id, Instant>::new(), BTreeSet::new());
+    let mut results: BTreeMap<NamespacedName, ReconcileResult> = BTreeMap::new();
+    let (mut due, mut in_flight) = (BTreeMap::<NamespacedName, Instant>::new(), BTreeSet::new());
     let mut reconciles = JoinSet::new();
     let mut resync = tokio::time::interval(RESYNC_INTERVAL);
     loop {
@@ -116,7 +116,7 @@ pub(crate) async fn run(context: InstanceContext) {
             let ready = due
                 .iter()
                 .filter(|(id, at)| **at <= now && !in_flight.contains(*id));
-            let ready: Vec<Id> = ready
+            let ready: Vec<NamespacedName> = ready
                 .map(|(id, _)| id.clone())
                 .take(MAX_CONCURRENT_RECONCILES.saturating_sub(in_flight.len()))
                 .collect();
@@ -230,10 +230,10 @@ async fn watch_gateways(zone: ControlPlaneClient, tx: mpsc::Sender<CacheEvent>) 
 /// Runs one reconcile and counts a panic as a failed attempt, so that a bug affects only this
 /// instance.
 async fn catch_panic(
-    id: Id,
+    id: NamespacedName,
     previous: ReconcileResult,
-    task: impl Future<Output = (Id, ReconcileResult)>,
-) -> (Id, ReconcileResult) {
+    task: impl Future<Output = (NamespacedName, ReconcileResult)>,
+) -> (NamespacedName, ReconcileResult) {
     if let Ok(finished) = AssertUnwindSafe(task).catch_unwind().await {
         return finished;
     }
@@ -256,7 +256,7 @@ async fn catch_panic(
 async fn reconcile(
     context: Arc<InstanceContext>,
     mut input: ReconcileInput,
-) -> (Id, ReconcileResult) {
+) -> (NamespacedName, ReconcileResult) {
     let now = clock::now();
     let outcome = apply_desired(&context, &mut input, now).await;
     match outcome {
@@ -335,7 +335,7 @@ async fn is_secret_missing(context: &InstanceContext, input: &ReconcileInput) ->
     }
     let collection = Collection::builtin::<Secret>(Some(&input.id.0));
     // A dry-run create avoids the need for permission to read Secrets in all namespaces.
-    let secret = secret(&input.instance, "", "");
+    let secret = build_secret(&input.instance, "", "");
     let missing = context.api.is_name_available(&collection, &secret).await;
     missing.unwrap_or_default()
 }
@@ -382,7 +382,7 @@ async fn apply_desired(
             .await;
         let token =
             token.map_err(|error| Some(InstanceError::TokenIssueFailed(error.to_string())))?;
-        let secret = secret(&input.instance, &token, &context.ca);
+        let secret = build_secret(&input.instance, &token, &context.ca);
         let name = secret.metadata.name.clone().unwrap_or_default();
         let collection = Collection::builtin::<Secret>(Some(&input.id.0));
         let stored = context
@@ -435,12 +435,12 @@ fn generation(meta: &ObjectMeta) -> u64 {
 )]
 async fn apply_if_changed<K>(
     context: &InstanceContext,
-    (namespace, name): Id,
+    (namespace, name): NamespacedName,
     instance: &GatewayInstance,
     state: &mut ReconcileResult,
     kind: &'static str,
     object: &K,
-    observed: Option<u64>,
+    observed_version: Option<u64>,
     version: fn(&ObjectMeta) -> u64,
 ) -> Result<(), Option<InstanceError>>
 where
@@ -450,13 +450,13 @@ where
     let applied = state.applied.get(kind);
     let is_current = |applied: &AppliedManifest| {
         applied.digest == manifest_digest
-            && observed.is_none_or(|observed| observed <= applied.version)
+            && observed_version.is_none_or(|observed| observed <= applied.version)
     };
     if applied.is_some_and(is_current) {
         return Ok(());
     }
     let collection = Collection::builtin::<K>(Some(&namespace));
-    if observed.is_none() {
+    if observed_version.is_none() {
         // Server-side apply would silently take over an object that has another owner.
         let existing: Option<NamespaceMeta> = context
             .api
@@ -476,7 +476,7 @@ where
         }
     }
     let mut stored = context.api.apply::<K>(&collection, &name, object).await;
-    if observed.is_some() && stored.as_ref().is_err_and(ApiError::is_invalid) {
+    if observed_version.is_some() && stored.as_ref().is_err_and(ApiError::is_invalid) {
         // Another manager's change can make the merged object invalid, e.g. by adding a port with a
         // duplicate name.
         stored = match context.api.overwrite_spec(&collection, &name, object).await {

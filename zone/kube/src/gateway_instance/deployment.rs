@@ -46,7 +46,7 @@ pub(super) struct DeploymentInput<'a> {
 }
 
 impl DeploymentInput<'_> {
-    pub(super) fn deployment(&self) -> Deployment {
+    pub(super) fn build(&self) -> Deployment {
         let instance = self.instance;
         let mut annotations =
             BTreeMap::from([(token::TOKEN_ANNOTATION.to_owned(), self.token.to_string())]);
@@ -63,7 +63,7 @@ impl DeploymentInput<'_> {
                 ..ObjectMeta::default()
             },
             spec: DeploymentSpec {
-                replicas: replicas(instance.spec.replicas, self.observed),
+                replicas: desired_replicas(instance.spec.replicas, self.observed),
                 selector: LabelSelector {
                     match_labels: Some(selector(instance)),
                     ..LabelSelector::default()
@@ -76,7 +76,7 @@ impl DeploymentInput<'_> {
                         max_unavailable: Some(IntOrString::Int(0)),
                     }),
                 }),
-                template: self.template(),
+                template: self.pod_template(),
                 ..DeploymentSpec::default()
             },
             status: None,
@@ -85,7 +85,7 @@ impl DeploymentInput<'_> {
 
     /// Builds the pod template. The user's labels and annotations override the defaults. Keys owned
     /// by other field managers are preserved.
-    fn template(&self) -> PodTemplateSpec {
+    fn pod_template(&self) -> PodTemplateSpec {
         let template = &self.instance.spec.pod_template;
         let mut labels = BTreeMap::from([
             (
@@ -109,11 +109,11 @@ impl DeploymentInput<'_> {
                 annotations: Some(annotations),
                 ..ObjectMeta::default()
             }),
-            spec: Some(self.pod()),
+            spec: Some(self.pod_spec()),
         }
     }
 
-    fn pod(&self) -> PodSpec {
+    fn pod_spec(&self) -> PodSpec {
         let template = &self.instance.spec.pod_template.spec;
         PodSpec {
             containers: vec![self.container()],
@@ -231,10 +231,9 @@ pub(super) fn managed_by_labels() -> BTreeMap<String, String> {
 /// Returns the replica count to apply, or `None` to leave it to an autoscaler or a user.
 ///
 /// A changed count in the instance always wins. Otherwise, a manager that scales the Deployment
-/// directly owns the count from then on. If no
-/// other manager owns the field, the current count is kept, because releasing the field would reset
-/// it to 1.
-fn replicas(desired: Option<i32>, observed: Option<&ObservedDeployment>) -> Option<i32> {
+/// directly owns the count from then on. If no other manager owns the field, the current count is
+/// kept, because releasing the field would reset it to 1.
+fn desired_replicas(desired: Option<i32>, observed: Option<&ObservedDeployment>) -> Option<i32> {
     let Some(observed) = observed else {
         return desired;
     };

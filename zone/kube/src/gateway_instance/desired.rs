@@ -9,7 +9,7 @@ use torii_resource::tags::SERVICE;
 use super::deployment::DeploymentInput;
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::{ObservedDeployment, ObservedService};
-use super::service::service;
+use super::service::build_service;
 use super::spec::{GatewayInstance, NamespaceMeta};
 use super::status::build_status;
 use super::token::TokenAnnotation;
@@ -123,8 +123,8 @@ pub(crate) fn desired_state(
         token: &token,
         observed: observed.deployment.as_ref(),
     };
-    desired.deployment = Some(input.deployment());
-    desired.service = Some(service(instance, gateway));
+    desired.deployment = Some(input.build());
+    desired.service = Some(build_service(instance, gateway));
     desired.token = is_new.then_some(token);
     desired
 }

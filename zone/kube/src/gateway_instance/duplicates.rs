@@ -2,19 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cache::Id;
+use super::cache::NamespacedName;
 
 /// Index of instances by the gateway in their status.
 #[derive(Default)]
 pub(super) struct InstancesByGateway {
-    gateways: BTreeMap<Id, String>,
-    instances: BTreeMap<String, BTreeSet<Id>>,
+    gateways: BTreeMap<NamespacedName, String>,
+    instances: BTreeMap<String, BTreeSet<NamespacedName>>,
 }
 
 impl InstancesByGateway {
     /// Records which gateway an instance serves. Returns the instances whose `next_duplicate` may
     /// have changed.
-    pub(super) fn update(&mut self, id: &Id, gateway: Option<&str>) -> BTreeSet<Id> {
+    pub(super) fn update(
+        &mut self,
+        id: &NamespacedName,
+        gateway: Option<&str>,
+    ) -> BTreeSet<NamespacedName> {
         if self.gateways.get(id).map(String::as_str) == gateway {
             return BTreeSet::new();
         }
@@ -37,16 +41,15 @@ impl InstancesByGateway {
     }
 
     /// Returns the next instance by name that serves the same gateway, wrapping around. Each
-    /// instance is named in only one other status, so
-    /// deleting it causes a single status update.
-    pub(super) fn next_duplicate(&self, id: &Id) -> Option<&Id> {
+    /// instance is named in only one other status, so deleting it causes a single status update.
+    pub(super) fn next_duplicate(&self, id: &NamespacedName) -> Option<&NamespacedName> {
         let instances = self.instances.get(self.gateways.get(id)?)?;
         let mut ring = instances.range(id..).chain(instances.range(..id));
         ring.find(|other| *other != id)
     }
 
     /// Returns the instance whose `next_duplicate` is `id`.
-    fn previous_duplicate(&self, id: &Id) -> Option<&Id> {
+    fn previous_duplicate(&self, id: &NamespacedName) -> Option<&NamespacedName> {
         let instances = self.instances.get(self.gateways.get(id)?)?;
         let mut ring = instances.range(id..).chain(instances.range(..id));
         ring.rfind(|other| *other != id)
@@ -60,7 +63,7 @@ mod tests {
     #[test]
     fn duplicates_form_ring_and_updates_return_affected_instances() {
         let id = |name: &str| ("shop".to_owned(), name.to_owned());
-        let names = |affected: BTreeSet<Id>| -> Vec<String> {
+        let names = |affected: BTreeSet<NamespacedName>| -> Vec<String> {
             affected.into_iter().map(|(_, name)| name).collect()
         };
         let mut index = InstancesByGateway::default();

@@ -92,8 +92,8 @@ fn replica_managers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<St
         replicas: Option<IgnoredAny>,
     }
     let entries = Vec::<ManagedFieldsEntry>::deserialize(deserializer)?.into_iter();
-    let scalers = entries.filter(|writer| writer.fields.spec.replicas.is_some());
-    Ok(scalers.map(|writer| writer.manager).collect())
+    let scalers = entries.filter(|entry| entry.fields.spec.replicas.is_some());
+    Ok(scalers.map(|entry| entry.manager).collect())
 }
 
 /// Deserializes metadata without `managedFields` and without the annotations that `kubectl apply`
@@ -117,15 +117,15 @@ mod tests {
 
     #[test]
     fn observed_deployment_keeps_only_needed_fields() {
-        let writer = |manager: &str, fields| json!({ "manager": manager, "operation": "Update", "fieldsV1": fields });
+        let entry = |manager: &str, fields| json!({ "manager": manager, "operation": "Update", "fieldsV1": fields });
         let object = json!({
             "metadata": {
                 "name": "edge", "namespace": "shop", "generation": 7, "resourceVersion": "12", "labels": { "a": "b" },
                 "annotations": { "torii.io/replicas": "3", "deployment.kubernetes.io/revision": "1" },
                 "managedFields": [
-                    writer("torii-kube", json!({ "f:spec": { "f:template": {} } })),
-                    writer("kube-controller-manager", json!({ "f:spec": { "f:replicas": {} } })),
-                    writer("other", json!({ "f:metadata": { "f:labels": {} } })),
+                    entry("torii-kube", json!({ "f:spec": { "f:template": {} } })),
+                    entry("kube-controller-manager", json!({ "f:spec": { "f:replicas": {} } })),
+                    entry("other", json!({ "f:metadata": { "f:labels": {} } })),
                 ],
             },
             "spec": { "replicas": 4, "template": { "spec": { "containers": [] } } },

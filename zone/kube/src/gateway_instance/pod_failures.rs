@@ -114,9 +114,9 @@ mod tests {
     #[test]
     fn first_failure_reports_kubernetes_message() {
         let failure = |status: Value| {
-            let fine =
+            let running =
                 json!({ "status": { "containerStatuses": [{ "state": { "running": {} } }] } });
-            let pods = json!([fine, { "status": status }]);
+            let pods = json!([running, { "status": status }]);
             first_failure(&serde_json::from_value::<Vec<PodWithStatus>>(pods).unwrap())
         };
         let waiting = |reason: &str, message: &str| {

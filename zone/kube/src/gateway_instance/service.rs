@@ -12,7 +12,7 @@ use super::spec::{GatewayInstance, ServiceType};
 
 /// Builds the Service with only the fields that the instance controls. Kubernetes allocates the
 /// addresses and any other node ports.
-pub(super) fn service(instance: &GatewayInstance, gateway: &GatewayPorts) -> Service {
+pub(super) fn build_service(instance: &GatewayInstance, gateway: &GatewayPorts) -> Service {
     let template = &instance.spec.service_template;
     let mut annotations = BTreeMap::from([("kuma.io/gateway".to_owned(), "builtin".to_owned())]);
     annotations.extend(template.metadata.annotations.clone());

@@ -12,7 +12,7 @@ use super::spec::{GatewayInstance, ServiceType};
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 
 const READY: &str = "Ready";
-const SHARED: &str = "GatewayShared";
+const GATEWAY_SHARED: &str = "GatewayShared";
 
 /// Returns the complete status. Fields that cannot be determined now keep their last value.
 pub(super) fn build_status(
@@ -36,7 +36,7 @@ pub(super) fn build_status(
     if let Some(service) = &observed.service {
         let balancer = service.status.load_balancer.clone();
         set("loadBalancer", json!(balancer.unwrap_or_default()));
-        if let Some(address) = address(instance.spec.service_type, service) {
+        if let Some(address) = service_address(instance.spec.service_type, service) {
             set("address", address.into());
         }
     }
@@ -67,7 +67,7 @@ pub(super) fn build_status(
     if let Some(conditions) = conditions.as_array_mut()
         && observed.duplicate.is_none()
     {
-        conditions.retain(|condition| condition["type"] != SHARED);
+        conditions.retain(|condition| condition["type"] != GATEWAY_SHARED);
     }
     status.insert("conditions".to_owned(), conditions);
     Value::Object(status)
@@ -77,7 +77,12 @@ fn shared_condition((namespace, name): &(String, String)) -> StatusCondition {
     let message = format!(
         "MeshGatewayInstance {namespace}/{name} serves the same MeshGateway with its own pods and address. Delete one of the instances if this is unintended"
     );
-    StatusCondition::new(SHARED, ConditionStatus::True, "MultipleInstances", message)
+    StatusCondition::new(
+        GATEWAY_SHARED,
+        ConditionStatus::True,
+        "MultipleInstances",
+        message,
+    )
 }
 
 fn error_condition(error: &InstanceError) -> StatusCondition {
@@ -110,7 +115,7 @@ fn ready_condition(
         let message = format!("No Gateway matched by tags in mesh: '{mesh}'");
         return StatusCondition::new(READY, ConditionStatus::False, "NoGatewayMatched", message);
     }
-    const DEPLOYMENT: &str = "DeploymentNotAvailable";
+    const DEPLOYMENT_NOT_AVAILABLE: &str = "DeploymentNotAvailable";
     let available = observed
         .deployment
         .as_ref()
@@ -121,7 +126,7 @@ fn ready_condition(
             return StatusCondition::new(
                 READY,
                 ConditionStatus::False,
-                DEPLOYMENT,
+                DEPLOYMENT_NOT_AVAILABLE,
                 unavailable_message(observed),
             );
         }
@@ -129,13 +134,13 @@ fn ready_condition(
             return StatusCondition::new(
                 READY,
                 ConditionStatus::Unknown,
-                DEPLOYMENT,
+                DEPLOYMENT_NOT_AVAILABLE,
                 unavailable_message(observed),
             );
         }
     }
     let service = observed.service.as_ref();
-    match service.and_then(|service| address(instance.spec.service_type, service)) {
+    match service.and_then(|service| service_address(instance.spec.service_type, service)) {
         Some(_) => StatusCondition::new(READY, ConditionStatus::True, READY, ""),
         None => {
             let message = "the Service has no address yet";
@@ -175,7 +180,7 @@ pub(super) fn condition<'a>(
 }
 
 /// Returns the address at which clients reach the Service, or `None` if it has none yet.
-fn address(service_type: ServiceType, service: &ObservedService) -> Option<String> {
+fn service_address(service_type: ServiceType, service: &ObservedService) -> Option<String> {
     if service_type == ServiceType::LoadBalancer {
         let balancer = service.status.load_balancer.as_ref()?;
         let first = balancer.ingress.as_ref()?.first()?;

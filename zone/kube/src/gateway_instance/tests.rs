@@ -39,7 +39,7 @@ fn instance(spec: Value, annotations: Value) -> GatewayInstance {
     serde_json::from_value(object).unwrap()
 }
 
-fn plain() -> GatewayInstance {
+fn default_instance() -> GatewayInstance {
     instance(json!({}), json!({}))
 }
 
@@ -55,7 +55,7 @@ fn gateway(name: &str, created: &str, selector: Value, ports: &[u16]) -> Gateway
     GatewayPorts::from_json(document).unwrap()
 }
 
-fn edge(ports: &[u16]) -> GatewayPorts {
+fn edge_gateway(ports: &[u16]) -> GatewayPorts {
     gateway(
         "edge-gateway",
         "2026-01-01T00:00:00Z",
@@ -67,7 +67,7 @@ fn edge(ports: &[u16]) -> GatewayPorts {
 fn desired_for(instance: &GatewayInstance, observed: &ObservedInstance) -> DesiredInstance {
     desired_state(
         (instance, None),
-        &[edge(&[8080])],
+        &[edge_gateway(&[8080])],
         &settings(),
         observed,
         None,
@@ -103,7 +103,7 @@ fn ready(status: &Value) -> (&str, &str, &str) {
 
 #[test]
 fn example_instance_renders_deployment_and_service() {
-    let desired = desired_for(&plain(), &ObservedInstance::default());
+    let desired = desired_for(&default_instance(), &ObservedInstance::default());
     insta::assert_yaml_snapshot!("deployment", desired.deployment);
     insta::assert_yaml_snapshot!("service", desired.service);
 }
@@ -134,7 +134,7 @@ fn shared_condition_is_present_only_while_duplicate_exists() {
         duplicate: Some(("shop".to_owned(), "copy".to_owned())),
         ..ObservedInstance::default()
     };
-    let mut duplicated = plain();
+    let mut duplicated = default_instance();
     duplicated.status = desired_for(&duplicated, &observed).status;
     let condition = &duplicated.status["conditions"][1];
     assert_eq!(
@@ -151,7 +151,7 @@ fn shared_condition_is_present_only_while_duplicate_exists() {
 fn service_ports_are_deduplicated_listener_ports() {
     let spec = |service_type: &str| {
         let instance = instance(json!({ "serviceType": service_type }), json!({}));
-        let gateways = [edge(&[443, 80, 443, 30080])];
+        let gateways = [edge_gateway(&[443, 80, 443, 30080])];
         let desired = desired_state(
             (&instance, None),
             &gateways,
@@ -287,7 +287,7 @@ fn instance_annotations_configure_proxy() {
 #[test]
 fn unparsable_spec_is_reported_in_status() {
     let observed = applied(
-        &desired_for(&plain(), &ObservedInstance::default()),
+        &desired_for(&default_instance(), &ObservedInstance::default()),
         json!({}),
     );
     let invalid = [
@@ -320,18 +320,18 @@ fn mesh_comes_from_label_then_annotation_then_namespace() {
     assert_eq!(labeled.mesh(Some(&parent)), "b");
     labeled.metadata.labels = Some([(mesh.to_owned(), "a".to_owned())].into());
     assert_eq!(labeled.mesh(Some(&parent)), "a");
-    assert_eq!(plain().mesh(Some(&parent)), "c");
+    assert_eq!(default_instance().mesh(Some(&parent)), "c");
     assert_eq!(
-        plain().mesh(Some(&namespace(json!({ mesh: "" }), json!({ mesh: "d" })))),
+        default_instance().mesh(Some(&namespace(json!({ mesh: "" }), json!({ mesh: "d" })))),
         "d"
     );
-    assert_eq!(plain().mesh(None), "default");
+    assert_eq!(default_instance().mesh(None), "default");
 }
 
 #[test]
 fn gateway_selection_prefers_most_specific_then_newest() {
     let service = json!({ "kuma.io/service": "edge-gateway" });
-    let tags = plain().tags("east");
+    let tags = default_instance().tags("east");
     let (old, new) = ("2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
     let chosen = |gateways: &[GatewayPorts]| {
         select_gateway(gateways, "default", &tags).map(|gateway| gateway.name.clone())
@@ -402,18 +402,18 @@ fn replicas_owned_by_autoscaler_are_not_overwritten() {
     let three = instance(json!({ "replicas": 3 }), json!({}));
     let first = desired_for(&three, &ObservedInstance::default());
     assert_eq!(replicas(&first), Some(3));
-    let ours = applied(&first, json!({}));
-    assert_eq!(replicas(&desired_for(&three, &ours)), Some(3));
-    let mut theirs = ours.clone();
-    scaled(&mut theirs, "kube-controller-manager", 9);
+    let self_managed = applied(&first, json!({}));
+    assert_eq!(replicas(&desired_for(&three, &self_managed)), Some(3));
+    let mut autoscaled = self_managed.clone();
+    scale_deployment(&mut autoscaled, "kube-controller-manager", 9);
     assert_eq!(
-        replicas(&desired_for(&three, &theirs)),
+        replicas(&desired_for(&three, &autoscaled)),
         None,
         "the autoscaler should keep ownership"
     );
     let four = instance(json!({ "replicas": 4 }), json!({}));
     assert_eq!(
-        replicas(&desired_for(&four, &theirs)),
+        replicas(&desired_for(&four, &autoscaled)),
         Some(4),
         "a changed count in the instance should win"
     );
@@ -423,14 +423,14 @@ fn replicas_owned_by_autoscaler_are_not_overwritten() {
         None
     );
     assert_eq!(
-        replicas(&desired_for(&unset, &ours)),
+        replicas(&desired_for(&unset, &self_managed)),
         Some(3),
         "releasing the field would reset the count to 1"
     );
-    assert_eq!(replicas(&desired_for(&unset, &theirs)), None);
+    assert_eq!(replicas(&desired_for(&unset, &autoscaled)), None);
 }
 
-fn scaled(observed: &mut ObservedInstance, manager: &str, replicas: i32) {
+fn scale_deployment(observed: &mut ObservedInstance, manager: &str, replicas: i32) {
     let deployment = observed.deployment.as_mut().unwrap();
     deployment.metadata.replica_managers = vec![manager.to_owned()];
     deployment.spec.replicas = Some(replicas);
@@ -438,7 +438,7 @@ fn scaled(observed: &mut ObservedInstance, manager: &str, replicas: i32) {
 
 #[test]
 fn token_is_renewed_at_half_life_or_when_claims_change() {
-    let first = desired_for(&plain(), &ObservedInstance::default());
+    let first = desired_for(&default_instance(), &ObservedInstance::default());
     let token = first.token.as_ref().unwrap();
     assert_eq!(
         (token.mesh.as_str(), token.service.as_str()),
@@ -456,18 +456,18 @@ fn token_is_renewed_at_half_life_or_when_claims_change() {
             now,
         )
     };
-    let same = later(14, &settings(), &plain());
+    let same = later(14, &settings(), &default_instance());
     assert!(same.token.is_none());
     assert_eq!(
         same.deployment, first.deployment,
         "the Deployment should not change"
     );
-    assert!(later(16, &settings(), &plain()).token.is_some());
+    assert!(later(16, &settings(), &default_instance()).token.is_some());
     let moved = GatewaySettings {
         ca_digest: "def".to_owned(),
         ..settings()
     };
-    assert!(later(0, &moved, &plain()).token.is_some());
+    assert!(later(0, &moved, &default_instance()).token.is_some());
     let renamed = instance(json!({ "tags": { "kuma.io/service": "other" } }), json!({}));
     assert!(later(0, &settings(), &renamed).token.is_some());
 }
@@ -478,7 +478,7 @@ fn token_is_renewed_after_key_rotation_in_same_second() {
         let name = format!("dataplane-token-signing-key-default-{serial}");
         let key = json!({ "mesh": "default", "name": name, "creationTime": now() });
         let keys = ProxyKeys::from_secrets(&[key]);
-        desired_for(&plain(), &ObservedInstance { keys, ..observed })
+        desired_for(&default_instance(), &ObservedInstance { keys, ..observed })
     };
     let observed = applied(&with_key(1_000_000, ObservedInstance::default()), json!({}));
     assert!(with_key(1_000_000, observed.clone()).token.is_none());
@@ -488,11 +488,11 @@ fn token_is_renewed_after_key_rotation_in_same_second() {
 #[test]
 fn instance_owns_only_objects_that_it_controls() {
     let owner = |change: fn(&mut Value)| {
-        let mut owner = json!(plain().owner_reference());
+        let mut owner = json!(default_instance().owner_reference());
         change(&mut owner);
         let service: ObservedService =
             serde_json::from_value(json!({ "metadata": { "ownerReferences": [owner] } })).unwrap();
-        plain().owns(&service.metadata.owner_references)
+        default_instance().owns(&service.metadata.owner_references)
     };
     assert!(owner(|_| {}));
     assert!(
@@ -500,5 +500,5 @@ fn instance_owns_only_objects_that_it_controls() {
         "the object belongs to an earlier instance with the same name"
     );
     assert!(!owner(|owner| owner["controller"] = false.into()));
-    assert!(!plain().owns(&[]));
+    assert!(!default_instance().owns(&[]));
 }

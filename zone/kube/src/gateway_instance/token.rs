@@ -113,7 +113,7 @@ pub(super) fn secret_name(instance: &GatewayInstance) -> String {
 }
 
 /// Builds the Secret that the gateway pods mount.
-pub(crate) fn secret(instance: &GatewayInstance, token: &str, ca: &str) -> Secret {
+pub(crate) fn build_secret(instance: &GatewayInstance, token: &str, ca: &str) -> Secret {
     let data = [(TOKEN_FILE, token), (CA_FILE, ca)]
         .map(|(key, text)| (key.to_owned(), ByteString(text.as_bytes().to_vec())));
     Secret {

@@ -51,14 +51,14 @@ pub(super) fn exclusion_flags(annotations: &StringMap) -> Result<Vec<String>, St
                     let (ports, users) = entry.rsplit_once(':').unwrap_or(("", entry));
                     let users = users.split(',');
                     users
-                        .map(|users| format!("{protocol}:{ports}:{users}"))
+                        .map(|user| format!("{protocol}:{ports}:{user}"))
                         .collect()
                 }
             };
-            for users in rules {
-                let parsed = users.parse::<ExcludedUids>();
+            for rule in rules {
+                let parsed = rule.parse::<ExcludedUids>();
                 parsed.map_err(|error| format!("{key}: {error}"))?;
-                flags.push(format!("--exclude-outbound-ports-for-uids={users}"));
+                flags.push(format!("--exclude-outbound-ports-for-uids={rule}"));
             }
         }
     }

@@ -86,7 +86,7 @@ pub(crate) fn inject(
     let injector = SidecarInjector {
         mesh,
         settings,
-        secret: format!("{SECRET_PREFIX}{id}"),
+        secret_name: format!("{SECRET_PREFIX}{id}"),
     };
     match injector.patch(pod, annotations) {
         Ok((patch, warnings)) => InjectionResult::Patched(patch, warnings),
@@ -97,7 +97,7 @@ pub(crate) fn inject(
 struct SidecarInjector<'a> {
     mesh: String,
     settings: &'a InjectionSettings,
-    secret: String,
+    secret_name: String,
 }
 
 impl SidecarInjector<'_> {
@@ -128,7 +128,8 @@ impl SidecarInjector<'_> {
             .as_array()
             .cloned()
             .unwrap_or_default();
-        volumes.push(json!({ "name": IDENTITY_VOLUME, "secret": { "secretName": self.secret } }));
+        volumes
+            .push(json!({ "name": IDENTITY_VOLUME, "secret": { "secretName": self.secret_name } }));
         volumes.push(json!({ "name": TMP_VOLUME, "emptyDir": {} }));
         annotations.extend(self.sidecar_annotations());
         if let Some([only]) = containers.as_array().map(Vec::as_slice) {
@@ -168,7 +169,7 @@ impl SidecarInjector<'_> {
                     "kuma.io/transparent-proxying-outbound-port",
                     OUTBOUND_PORT.to_string(),
                 ),
-                (SECRET_ANNOTATION, self.secret.clone()),
+                (SECRET_ANNOTATION, self.secret_name.clone()),
             ]
             .map(|(key, value)| (key.to_owned(), value)),
         )
@@ -206,10 +207,14 @@ impl SidecarInjector<'_> {
     }
 
     /// Builds the init container that redirects the pod's traffic to the sidecar.
-    fn init_container(&self, annotations: &StringMap, inbound: bool) -> Result<Value, String> {
+    fn init_container(
+        &self,
+        annotations: &StringMap,
+        redirect_inbound: bool,
+    ) -> Result<Value, String> {
         let mut arguments = vec![
             format!("--user={PROXY_UID}"),
-            format!("--redirect-inbound={inbound}"),
+            format!("--redirect-inbound={redirect_inbound}"),
             // The default exclusions are for host services, which do not run in a pod.
             "--no-default-exclusions".to_owned(),
             format!("--redirect-inbound-port={INBOUND_PORT}"),

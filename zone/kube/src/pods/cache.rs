@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
-use super::dataplane::{PodRole, role};
+use super::dataplane::{PodRole, convert_pod};
 use super::observed::{SlimMeta, SlimPod, SlimService, StringMap};
 use super::service_upstream;
 use crate::api::WatcherEvent;
 use crate::gateway_instance::NamespaceMeta;
 
 /// Namespace and name.
-pub(super) type Id = (String, String);
+pub(super) type NamespacedName = (String, String);
 
 /// Watch event for one of the cached kinds.
 pub(super) enum CacheEvent {
@@ -27,34 +27,34 @@ pub(super) enum CacheEvent {
 pub(super) struct PodCache {
     /// Namespace of the control plane.
     system_namespace: String,
-    pods: Option<BTreeMap<Id, SlimPod>>,
-    services: Option<BTreeMap<Id, SlimService>>,
-    namespaces: Option<BTreeMap<Id, NamespaceMeta>>,
+    pods: Option<BTreeMap<NamespacedName, SlimPod>>,
+    services: Option<BTreeMap<NamespacedName, SlimService>>,
+    namespaces: Option<BTreeMap<NamespacedName, NamespaceMeta>>,
 }
 
 /// Objects that must be reconciled after a change.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct AffectedObjects {
-    pub(super) pods: BTreeSet<Id>,
-    pub(super) services: BTreeSet<Id>,
+    pub(super) pods: BTreeSet<NamespacedName>,
+    pub(super) services: BTreeSet<NamespacedName>,
     /// Resources of self-registered proxies whose pods are gone. The zone cannot distinguish these
     /// from disconnected proxies.
     pub(super) orphaned: BTreeMap<ResourceKey, &'static Descriptor>,
 }
 
-fn object_id(meta: &SlimMeta) -> Id {
+fn object_id(meta: &SlimMeta) -> NamespacedName {
     (meta.namespace.clone(), meta.name.clone())
 }
 
 /// Applies a watch event to `store`. Returns the ID and the previous state of each changed object.
 fn apply_event<K: PartialEq>(
-    store: &mut Option<BTreeMap<Id, K>>,
+    store: &mut Option<BTreeMap<NamespacedName, K>>,
     event: WatcherEvent<K>,
-    id: impl Fn(&K) -> Id,
-) -> Vec<(Id, Option<K>)> {
+    id: impl Fn(&K) -> NamespacedName,
+) -> Vec<(NamespacedName, Option<K>)> {
     let objects = match event {
         WatcherEvent::Listed(objects) => {
-            let listed: BTreeMap<Id, K> = objects
+            let listed: BTreeMap<NamespacedName, K> = objects
                 .into_iter()
                 .map(|object| (id(&object), object))
                 .collect();
@@ -95,14 +95,14 @@ impl PodCache {
     }
 
     /// Returns the resource that a pod's proxy registers. Zone ingresses and egresses are named
-    /// after the pod without its namespace, so a pod
-    /// outside the system namespace does not own the resource with its name.
+    /// after the pod without its namespace, so a pod outside the system namespace does not own the
+    /// resource with its name.
     fn registered_resource(
         &self,
         pod: &SlimPod,
-        (namespace, name): &Id,
+        (namespace, name): &NamespacedName,
     ) -> Option<(ResourceKey, &'static Descriptor)> {
-        let Some(kind) = pod.zone_proxy() else {
+        let Some(kind) = pod.zone_proxy_kind() else {
             let name = format!("{name}.{namespace}");
             let key = ResourceKey::of::<Dataplane>(self.mesh(pod), &name);
             return Some((key, &Dataplane::DESCRIPTOR));
@@ -141,7 +141,7 @@ impl PodCache {
                 for (id, before) in changed {
                     let current = self.services.as_ref().and_then(|all| all.get(&id));
                     let versions: Vec<_> = before.iter().chain(current).collect();
-                    let selected = |(_, pod): &(&Id, &SlimPod)| {
+                    let selected = |(_, pod): &(&NamespacedName, &SlimPod)| {
                         let labels = &pod.metadata.labels;
                         versions.iter().any(|service| service.selects(labels))
                     };
@@ -171,20 +171,20 @@ impl PodCache {
         self.pods.is_some() && self.services.is_some() && self.namespaces.is_some()
     }
 
-    pub(super) fn pods(&self) -> impl Iterator<Item = &Id> {
+    pub(super) fn pod_ids(&self) -> impl Iterator<Item = &NamespacedName> {
         self.pods.iter().flat_map(BTreeMap::keys)
     }
 
-    pub(super) fn pod(&self, id: &Id) -> Option<&SlimPod> {
+    pub(super) fn pod(&self, id: &NamespacedName) -> Option<&SlimPod> {
         self.pods.as_ref()?.get(id)
     }
 
     /// Returns a pod and the result of converting it, or `None` if it does not exist.
-    pub(super) fn role(&self, id: &Id) -> Option<(&SlimPod, PodRole)> {
+    pub(super) fn role(&self, id: &NamespacedName) -> Option<(&SlimPod, PodRole)> {
         let pod = self.pod(id)?;
         let services = in_namespace(self.services.as_ref(), &id.0);
         let services = services.map(|(_, service)| service);
-        Some((pod, role(pod, self.namespace(&id.0), services)))
+        Some((pod, convert_pod(pod, self.namespace(&id.0), services)))
     }
 
     pub(super) fn mesh<'a>(&'a self, pod: &'a SlimPod) -> &'a str {
@@ -192,10 +192,10 @@ impl PodCache {
     }
 
     /// Returns the `service-upstream` annotations that a Service is missing.
-    pub(super) fn missing_annotations(&self, id: &Id) -> StringMap {
+    pub(super) fn missing_annotations(&self, id: &NamespacedName) -> StringMap {
         let service = self.services.as_ref().and_then(|all| all.get(id));
-        let missing =
-            service.map(|service| service_upstream::missing(service, self.namespace(&id.0)));
+        let missing = service
+            .map(|service| service_upstream::missing_annotations(service, self.namespace(&id.0)));
         missing.unwrap_or_default()
     }
 
@@ -208,9 +208,9 @@ impl PodCache {
 
 /// Returns the objects in a namespace, sorted by name.
 fn in_namespace<'a, K>(
-    all: Option<&'a BTreeMap<Id, K>>,
+    all: Option<&'a BTreeMap<NamespacedName, K>>,
     namespace: &'a str,
-) -> impl Iterator<Item = (&'a Id, &'a K)> + use<'a, K> {
+) -> impl Iterator<Item = (&'a NamespacedName, &'a K)> + use<'a, K> {
     let first = (namespace.to_owned(), String::new());
     let rest = all
         .into_iter()

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::{Kind as _, ResourceKey};
 
-use super::cache::{AffectedObjects, CacheEvent, Id, PodCache};
+use super::cache::{AffectedObjects, CacheEvent, NamespacedName, PodCache};
 use super::dataplane::PodRole;
 use super::gc::resource_key;
 use super::observed::SlimPod;
@@ -90,26 +90,26 @@ pub(crate) async fn run(context: PodContext) {
                 .is_ok()
         }
     }));
-    let mut state = PodController::new(&context);
+    let mut controller = PodController::new(&context);
     let mut token_check = tokio::time::interval(TOKEN_CHECK_INTERVAL);
     loop {
-        let next = state.next_deadline();
+        let next = controller.next_deadline();
         tokio::select! {
             event = rx.recv() => {
                 let Some(event) = event else { return };
-                state.handle_event(event);
+                controller.handle_event(event);
                 // Drain queued events so that they are written in one batch.
                 while let Ok(event) = rx.try_recv() {
-                    state.handle_event(event);
+                    controller.handle_event(event);
                 }
             }
             // Watch tasks only exit because of a bug. Return so that the supervisor restarts the
             // controller.
             _ = sources.join_next() => return,
             () = sleep_until(next) => {}
-            _ = token_check.tick() => state.tokens.enqueue(state.cache.pods().cloned()),
+            _ = token_check.tick() => controller.tokens.enqueue(controller.cache.pod_ids().cloned()),
         }
-        state.reconcile(&context).await;
+        controller.reconcile(&context).await;
     }
 }
 
@@ -146,9 +146,9 @@ struct PodController {
     /// Whether the startup scan for orphaned self-registered proxies has completed.
     startup_gc_done: bool,
     /// Last reported problem of each pod.
-    problems: BTreeMap<Id, String>,
+    problems: BTreeMap<NamespacedName, String>,
     /// Services that may need `service-upstream` annotations.
-    service_queue: WorkQueue<Id>,
+    service_queue: WorkQueue<NamespacedName>,
     tokens: PodTokenIssuer,
     events: EventRecorder,
 }
@@ -196,7 +196,7 @@ impl PodController {
                 return self.sync.on_control_plane_changes(&changes);
             }
             ControllerEvent::Keys(keys) => {
-                return self.tokens.update_keys(keys, self.cache.pods().cloned());
+                return self.tokens.update_keys(keys, self.cache.pod_ids().cloned());
             }
             ControllerEvent::Cluster(cache_event) => self.cache.update(*cache_event),
         };
@@ -220,7 +220,7 @@ impl PodController {
             return;
         }
         self.synced = true;
-        let all: Vec<Id> = self.cache.pods().cloned().collect();
+        let all: Vec<NamespacedName> = self.cache.pod_ids().cloned().collect();
         let objects = all.iter().filter_map(|id| match self.evaluate(id) {
             DataplaneAction::Apply(object) => Some(object),
             DataplaneAction::Keep | DataplaneAction::Delete => None,
@@ -230,7 +230,7 @@ impl PodController {
     }
 
     /// Decides what to do with a pod's Dataplane, and records an Event for each new problem.
-    fn evaluate(&mut self, id: &Id) -> DataplaneAction {
+    fn evaluate(&mut self, id: &NamespacedName) -> DataplaneAction {
         let Some((pod, role)) = self.cache.role(id) else {
             self.tokens.forget(id);
             if self.problems.remove(id).is_some() {
@@ -282,8 +282,8 @@ impl PodController {
             self.startup_gc_done || self.gc_self_registered(context).await.is_some();
         // Issue tokens first, because pods cannot start without them.
         self.tokens.issue_pending(&self.cache, context).await;
-        self.sync.delete(&context.zone).await;
-        self.sync.write(&context.zone).await;
+        self.sync.delete_pending(&context.zone).await;
+        self.sync.write_due(&context.zone).await;
         for outcome in self.sync.take_results() {
             let id = (outcome.namespace, outcome.name);
             let Some((pod, _)) = self.cache.role(&id) else {
@@ -365,7 +365,7 @@ enum DataplaneAction {
     Delete,
 }
 
-fn object_stub((namespace, name): &Id) -> Value {
+fn object_stub((namespace, name): &NamespacedName) -> Value {
     json!({ "metadata": { "name": name, "namespace": namespace } })
 }
 

@@ -5,7 +5,7 @@ use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use torii_resource::tags::{PROTOCOL, SERVICE};
 use torii_resource::{Descriptor, Kind as _};
 
-use super::inbound::{PodInbound, inbounds};
+use super::inbound::{PodInbound, build_inbounds};
 use super::observed::{SlimPod, SlimService, StringMap, parse_bool};
 use crate::gateway_instance::{NamespaceMeta, resolve_mesh};
 
@@ -31,12 +31,12 @@ impl SlimPod {
             || annotations
                 .get(GATEWAY)
                 .is_some_and(|kind| kind == "builtin")
-            || self.zone_proxy().is_some()
+            || self.zone_proxy_kind().is_some()
     }
 
     /// Returns the kind if the pod is a zone ingress or egress. The chart marks these with the same
     /// annotations as Kuma's chart.
-    pub(super) fn zone_proxy(&self) -> Option<&'static Descriptor> {
+    pub(super) fn zone_proxy_kind(&self) -> Option<&'static Descriptor> {
         let is_enabled = |name: &str| {
             let key = format!("kuma.io/{name}");
             matches!(parse_bool(&key, &self.metadata.annotations), Ok(Some(true)))
@@ -64,7 +64,7 @@ impl SlimPod {
 }
 
 /// Converts a pod. `services` are the Services in its namespace, sorted by name.
-pub(super) fn role<'a>(
+pub(super) fn convert_pod<'a>(
     pod: &SlimPod,
     namespace: Option<&NamespaceMeta>,
     services: impl Iterator<Item = &'a SlimService>,
@@ -101,7 +101,7 @@ fn dataplane_spec<'a>(
     if !parse_bool("kuma.io/sidecar-injected", annotations)?.unwrap_or_default() {
         return Ok(None);
     }
-    let (inbounds, warning) = inbounds(pod, services)?;
+    let (inbounds, warning) = build_inbounds(pod, services)?;
     let mut networking = json!({ "address": pod.status.pod_ip });
     match gateway {
         None | Some("disabled" | "false") => {

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 use torii_resource::{Descriptor, ResourceKey};
 
-use super::cache::Id;
+use super::cache::NamespacedName;
 use super::observed::SlimPod;
 use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
 use crate::api::{ClusterApi, Collection, WatchTarget, list};
@@ -23,17 +23,17 @@ pub(crate) async fn delete_orphans(
     zone: &ControlPlaneClient,
     origin: &PodOrigin,
 ) -> Result<(), String> {
-    let mut all = Vec::new();
+    let mut resources_by_kind = Vec::new();
     for kind in SELF_REGISTERED_KINDS {
         let resources = zone.list(kind).await;
-        all.push((kind, resources.map_err(|error| error.to_string())?.0));
+        resources_by_kind.push((kind, resources.map_err(|error| error.to_string())?.0));
     }
     // List pods after the resources, so that a resource without a pod is certainly orphaned.
     let pods = WatchTarget::all(Collection::builtin::<Pod>(None));
     let pods = list(api, &pods).await;
     let (pods, _) = pods.map_err(|error| error.to_string())?;
-    for (kind, resources) in all {
-        for key in orphans(kind, &resources, &pods, origin) {
+    for (kind, resources) in resources_by_kind {
+        for key in find_orphans(kind, &resources, &pods, origin) {
             let deleted = zone.delete(kind, &key).await;
             deleted.map_err(|error| error.to_string())?;
             tracing::info!(resource = %key, "deleted resource of a pod that was removed during failover");
@@ -43,14 +43,14 @@ pub(crate) async fn delete_orphans(
 }
 
 /// Returns the resources that belong to this cluster's pods and whose pod is not running.
-fn orphans(
+fn find_orphans(
     kind: &Descriptor,
     resources: &[Value],
     pods: &[SlimPod],
     origin: &PodOrigin,
 ) -> Vec<ResourceKey> {
     let present = pods.iter().filter(|pod| !pod.has_terminated());
-    let present: BTreeSet<Id> = present
+    let present: BTreeSet<NamespacedName> = present
         .map(|pod| (pod.metadata.namespace.clone(), pod.metadata.name.clone()))
         .collect();
     let orphaned = resources.iter().filter(|resource| {
@@ -92,7 +92,7 @@ mod tests {
             namespace: "system".to_owned(),
         };
         let names = |kind, resources: &[Value]| -> Vec<String> {
-            let keys = orphans(kind, resources, &pods, &origin).into_iter();
+            let keys = find_orphans(kind, resources, &pods, &origin).into_iter();
             keys.map(|key| key.name).collect()
         };
         let dataplane = |name: &str, origin: &str| json!({ "mesh": "default", "name": name, "labels": { CLUSTER_LABEL: origin } });

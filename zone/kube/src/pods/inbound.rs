@@ -6,7 +6,7 @@ use torii_resource::kinds::Dataplane;
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
 
 use super::observed::{SIDECAR, SlimContainer, SlimPod, SlimService, SlimServicePort, is_tcp};
-use super::workload::workload;
+use super::workload::workload_name;
 
 const INSTANCE: &str = "kuma.io/instance";
 const NAMESPACE: &str = "k8s.kuma.io/namespace";
@@ -35,12 +35,11 @@ impl PodInbound {
 }
 
 /// Returns the pod's inbounds, at least one, and an optional warning about its Services. `services`
-/// are the Services in its namespace, sorted
-/// by name.
+/// are the Services in its namespace, sorted by name.
 ///
 /// # Errors
 /// Fails if a Service's ignore annotation has an invalid value.
-pub(super) fn inbounds<'a>(
+pub(super) fn build_inbounds<'a>(
     pod: &SlimPod,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<(Vec<PodInbound>, Option<String>), String> {
@@ -58,13 +57,13 @@ pub(super) fn inbounds<'a>(
         let ports = service.spec.ports.iter();
         for port in ports.filter(|port| is_tcp(&port.protocol)) {
             if let Some((number, container)) = target_port(pod, port) {
-                let protocol = protocol(service, port).unwrap_or_else(|reason| {
+                let protocol = resolve_protocol(service, port).unwrap_or_else(|reason| {
                     protocol_warning.get_or_insert(reason);
                     TCP.to_owned()
                 });
                 inbounds.push(PodInbound {
                     port: number,
-                    tags: tags(pod, service, (port.port, protocol)),
+                    tags: inbound_tags(pod, service, (port.port, protocol)),
                     ready: readiness(pod, container),
                 });
             }
@@ -80,7 +79,11 @@ pub(super) fn inbounds<'a>(
         )
     });
     let mut tags = pod_tags(pod);
-    let service = format!("{}_{}_svc", workload(&pod.metadata), pod.metadata.namespace);
+    let service = format!(
+        "{}_{}_svc",
+        workload_name(&pod.metadata),
+        pod.metadata.namespace
+    );
     tags.insert(SERVICE.to_owned(), service);
     tags.insert(PROTOCOL.to_owned(), TCP.to_owned());
     tags.insert(INSTANCE.to_owned(), pod.metadata.name.clone());
@@ -114,8 +117,7 @@ fn target_port<'a>(
 }
 
 /// Returns whether an inbound is ready, which requires its container and the sidecar to be ready.
-/// If no container declares the port, all
-/// containers must be ready.
+/// If no container declares the port, all containers must be ready.
 fn readiness(pod: &SlimPod, container: Option<&SlimContainer>) -> Option<bool> {
     if pod.is_terminating() || pod.is_marked_unready() {
         return Some(false);
@@ -139,7 +141,7 @@ fn pod_tags(pod: &SlimPod) -> Tags {
     tags
 }
 
-fn tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String)) -> Tags {
+fn inbound_tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String)) -> Tags {
     let name = &service.metadata.name;
     let mut tags = pod_tags(pod);
     let service_tags = [
@@ -164,7 +166,7 @@ fn tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String))
 /// # Errors
 /// Fails if the annotation names an unknown protocol, which would make the control plane reject the
 /// whole Dataplane.
-fn protocol(service: &SlimService, port: &SlimServicePort) -> Result<String, String> {
+fn resolve_protocol(service: &SlimService, port: &SlimServicePort) -> Result<String, String> {
     let supported = |name: &str| {
         let name = name.to_lowercase();
         PROTOCOLS.contains(&name.as_str()).then_some(name)

@@ -4,7 +4,7 @@ use serde_json::Value;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _};
 
-use super::cache::Id;
+use super::cache::NamespacedName;
 use crate::gateway_instance::gateway_origin;
 use crate::resource_sync::CLUSTER_LABEL;
 
@@ -47,7 +47,11 @@ impl PodOrigin {
 
     /// Returns the namespace and name of the pod whose proxy registered a resource, or `None` if it
     /// is not a pod of this cluster.
-    pub(super) fn registered_by(&self, kind: &Descriptor, resource: &Value) -> Option<Id> {
+    pub(super) fn registered_by(
+        &self,
+        kind: &Descriptor,
+        resource: &Value,
+    ) -> Option<NamespacedName> {
         let (name, labels) = (resource["name"].as_str()?, &resource["labels"]);
         if kind.name == Dataplane::DESCRIPTOR.name {
             let (name, namespace) = name.rsplit_once('.')?;
@@ -59,7 +63,11 @@ impl PodOrigin {
     }
 
     /// Returns the namespace and name of the pod for which this controller created a Dataplane.
-    pub(super) fn created_for(&self, kind: &Descriptor, resource: &Value) -> Option<Id> {
+    pub(super) fn created_for(
+        &self,
+        kind: &Descriptor,
+        resource: &Value,
+    ) -> Option<NamespacedName> {
         let is_owned = kind.name == Dataplane::DESCRIPTOR.name
             && resource["labels"][CLUSTER_LABEL] == self.pod_label_value();
         let (name, namespace) = resource["name"].as_str()?.rsplit_once('.')?;

@@ -1,6 +1,5 @@
 //! `service-upstream` annotations for ingress controllers (kubernetes §2.7). They make a controller
-//! send to the Service IP, and so through the
-//! mesh, instead of directly to pod IPs.
+//! send to the Service IP, and so through the mesh, instead of directly to pod IPs.
 
 use super::observed::{SlimService, StringMap, parse_bool};
 use crate::gateway_instance::NamespaceMeta;
@@ -11,7 +10,10 @@ const SERVICE_UPSTREAM_ANNOTATIONS: [&str; 2] = [
 ];
 
 /// Returns the annotations that a Service is missing. Values that the user has set are kept.
-pub(super) fn missing(service: &SlimService, namespace: Option<&NamespaceMeta>) -> StringMap {
+pub(super) fn missing_annotations(
+    service: &SlimService,
+    namespace: Option<&NamespaceMeta>,
+) -> StringMap {
     let labels = namespace.and_then(|namespace| namespace.metadata.labels.as_ref());
     let in_mesh = labels.is_some_and(|labels| {
         matches!(

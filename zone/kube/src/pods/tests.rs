@@ -3,9 +3,9 @@ use torii_resource::format::{self, ReadOptions};
 use torii_resource::{Mode, admit};
 
 use super::cache::{CacheEvent, PodCache};
-use super::dataplane::{PodRole, role};
+use super::dataplane::{PodRole, convert_pod};
 use super::observed::{SlimPod, SlimService};
-use super::service_upstream::missing;
+use super::service_upstream::missing_annotations;
 use crate::api::WatcherEvent;
 use crate::gateway_instance::NamespaceMeta;
 
@@ -40,7 +40,7 @@ fn service(name: &str, spec: Value) -> SlimService {
     serde_json::from_value(service).unwrap()
 }
 
-fn shop(ports: Value) -> SlimService {
+fn shop_service(ports: Value) -> SlimService {
     service(
         "shop",
         json!({ "selector": { "app": "shop" }, "clusterIP": "10.96.0.3", "ports": ports }),
@@ -48,7 +48,7 @@ fn shop(ports: Value) -> SlimService {
 }
 
 fn role_of(pod: &SlimPod, services: &[SlimService]) -> PodRole {
-    role(pod, None, services.iter())
+    convert_pod(pod, None, services.iter())
 }
 
 /// Returns the `networking` of the pod's Dataplane, after checking that the Dataplane passes
@@ -85,7 +85,7 @@ fn each_service_tcp_port_becomes_inbound_with_container_readiness() {
             "other",
             json!({ "selector": { "app": "x" }, "ports": [{ "port": 1 }] }),
         ),
-        shop(ports),
+        shop_service(ports),
     ];
     let networking = networking(&pod(|_| {}), &others);
     let inbounds = networking["inbound"].as_array().unwrap();
@@ -121,7 +121,7 @@ fn each_service_tcp_port_becomes_inbound_with_container_readiness() {
 
 #[test]
 fn terminating_pod_is_unready_and_terminated_pod_has_no_dataplane() {
-    let services = [shop(json!([{ "port": 80, "targetPort": "http" }]))];
+    let services = [shop_service(json!([{ "port": 80, "targetPort": "http" }]))];
     let ready = |pod: &SlimPod| networking(pod, &services)["inbound"][0]["health"]["ready"].clone();
     let terminating =
         pod(|pod| pod["metadata"]["deletionTimestamp"] = "2026-12-20T12:00:00Z".into());
@@ -192,7 +192,7 @@ fn delegated_gateway_uses_tags_of_first_service() {
             annotations["kuma.io/transparent-proxying-outbound-port"] = "15001".into();
         })
     };
-    let services = [shop(
+    let services = [shop_service(
         json!([{ "port": 80, "targetPort": "http", "appProtocol": "http" }, { "port": 81, "targetPort": 1 }]),
     )];
     let networking = networking(&gateway("enabled"), &services);
@@ -299,12 +299,14 @@ fn builtin_gateway_annotation_cannot_claim_other_namespace() {
 
 #[test]
 fn pod_problems_name_their_source() {
-    let services = [shop(json!([{ "port": 80, "targetPort": "nothing" }]))];
+    let services = [shop_service(
+        json!([{ "port": 80, "targetPort": "nothing" }]),
+    )];
     let PodRole::Proxy(_, Some(warning)) = role_of(&pod(|_| {}), &services) else {
         panic!("expected a Dataplane with a warning about the target port");
     };
     assert!(warning.contains("(shop)"), "{warning}");
-    let mut invalid = shop(json!([{ "port": 80, "targetPort": "http" }]));
+    let mut invalid = shop_service(json!([{ "port": 80, "targetPort": "http" }]));
     let key = "80.service.kuma.io/protocol".to_owned();
     invalid
         .metadata
@@ -316,9 +318,9 @@ fn pod_problems_name_their_source() {
     let tags = &object["spec"]["networking"]["inbound"][0]["tags"];
     assert_eq!(tags["kuma.io/protocol"], "tcp");
     assert!(warning.contains("Service shop"), "{warning}");
-    let bad_bool =
+    let invalid_bool =
         pod(|pod| pod["metadata"]["annotations"]["kuma.io/sidecar-injected"] = "on".into());
-    let PodRole::Invalid(reason) = role_of(&bad_bool, &services) else {
+    let PodRole::Invalid(reason) = role_of(&invalid_bool, &services) else {
         panic!("expected `on` to be rejected as a boolean");
     };
     assert!(
@@ -351,9 +353,9 @@ fn service_change_affects_pods_matching_old_or_new_selector() {
             .len(),
         3
     );
-    cache.update(CacheEvent::Service(WatcherEvent::Listed(vec![shop(
-        json!([]),
-    )])));
+    cache.update(CacheEvent::Service(WatcherEvent::Listed(vec![
+        shop_service(json!([])),
+    ])));
     let moved = service("shop", json!({ "selector": { "app": "cart" } }));
     let affected = cache.update(CacheEvent::Service(WatcherEvent::Applied(moved.clone())));
     let names: Vec<_> = affected
@@ -388,7 +390,7 @@ fn mesh_services_get_upstream_annotations_unless_overridden() {
         let service =
             json!({ "metadata": { "name": "a", "annotations": annotations }, "spec": spec });
         let service: SlimService = serde_json::from_value(service).unwrap();
-        missing(&service, Some(&namespace(injection))).len()
+        missing_annotations(&service, Some(&namespace(injection))).len()
     };
     assert_eq!(missing_count(json!({}), json!({}), "enabled"), 2);
     assert_eq!(

@@ -36,8 +36,8 @@ impl SlimPod {
     /// an older key than the mesh's newest is replaced.
     ///
     /// A pod with an IP address received a token at creation, because it cannot start without the
-    /// Secret. If `issued` is unknown, the pod's age
-    /// is used as the token's age, so Secrets never have to be read.
+    /// Secret. If `issued` is unknown, the pod's age is used as the token's age, so Secrets never
+    /// have to be read.
     pub(super) fn needs_token(
         &self,
         issued: Option<IssuedPodToken>,

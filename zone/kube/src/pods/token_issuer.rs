@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 use torii_runtime::clock;
 
-use super::cache::{Id, PodCache};
+use super::cache::{NamespacedName, PodCache};
 use super::controller::{MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, PodContext, involved_object};
 use super::observed::SlimPod;
 use super::token::{IssuedPodToken, TOKEN_TTL};
@@ -17,20 +17,20 @@ use crate::api::Collection;
 use crate::control_plane::ProxyKeys;
 
 /// Initial and maximum backoff for writing a pod's token Secret. Every attempt issues a token that
-/// the zone records, so retries slow down even
-/// though the pod is waiting.
+/// the zone records, so retries slow down even though the pod is waiting.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
 
 /// Token state of all pods.
 #[derive(Default)]
 pub(super) struct PodTokenIssuer {
-    /// Pods that may need a token, and the last token issued to each pod.
-    pending: BTreeSet<Id>,
-    issued: BTreeMap<Id, IssuedPodToken>,
+    /// Pods that may need a token.
+    pending: BTreeSet<NamespacedName>,
+    /// Last token issued to each pod.
+    issued: BTreeMap<NamespacedName, IssuedPodToken>,
     /// Pods whose last attempt failed. They are retried only when no other pod is pending, so that
     /// they do not delay the others.
-    failed: BTreeMap<Id, IssueFailure>,
+    failed: BTreeMap<NamespacedName, IssueFailure>,
     keys: ProxyKeys,
 }
 
@@ -57,13 +57,17 @@ impl IssueFailure {
 
 impl PodTokenIssuer {
     /// Queues pods that may need a token.
-    pub(super) fn enqueue(&mut self, pods: impl IntoIterator<Item = Id>) {
+    pub(super) fn enqueue(&mut self, pods: impl IntoIterator<Item = NamespacedName>) {
         self.pending.extend(pods);
     }
 
     /// Records new signing keys and queues `pods`, because tokens signed with an older key must be
     /// replaced.
-    pub(super) fn update_keys(&mut self, keys: ProxyKeys, pods: impl IntoIterator<Item = Id>) {
+    pub(super) fn update_keys(
+        &mut self,
+        keys: ProxyKeys,
+        pods: impl IntoIterator<Item = NamespacedName>,
+    ) {
         self.keys = keys;
         self.enqueue(pods);
     }
@@ -75,7 +79,7 @@ impl PodTokenIssuer {
     }
 
     /// Forgets the token of a deleted pod.
-    pub(super) fn forget(&mut self, pod: &Id) {
+    pub(super) fn forget(&mut self, pod: &NamespacedName) {
         self.issued.remove(pod);
     }
 

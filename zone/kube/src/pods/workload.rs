@@ -9,7 +9,7 @@ use super::observed::{SlimMeta, SlimOwner};
 ///
 /// The owner's owner is derived from the names that Kubernetes controllers generate, so no API
 /// request is needed.
-pub(super) fn workload(pod: &SlimMeta) -> &str {
+pub(super) fn workload_name(pod: &SlimMeta) -> &str {
     let Some(SlimOwner { kind, name }) = pod.owner_references.first() else {
         return &pod.name;
     };

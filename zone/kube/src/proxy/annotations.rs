@@ -14,7 +14,7 @@ pub(crate) struct ProxyAnnotations {
     /// Drain time in seconds.
     pub(crate) drain_secs: u64,
     pub(super) log_level: Option<String>,
-    pub(super) variables: BTreeMap<String, String>,
+    pub(super) env_vars: BTreeMap<String, String>,
 }
 
 impl ProxyAnnotations {
@@ -25,7 +25,7 @@ impl ProxyAnnotations {
     pub(crate) fn parse<'a>(annotation: impl Fn(&str) -> Option<&'a str>) -> Result<Self, String> {
         const CONCURRENCY: &str = "kuma.io/sidecar-proxy-concurrency";
         const DRAIN_TIME: &str = "kuma.io/sidecar-drain-time";
-        const VARIABLES: &str = "kuma.io/sidecar-env-vars";
+        const ENV_VARS: &str = "kuma.io/sidecar-env-vars";
         let invalid = |key: &str, value: &str, expected: &str| {
             format!("invalid {key} annotation {value:?}: expected {expected}")
         };
@@ -39,28 +39,28 @@ impl ProxyAnnotations {
             })
         });
         let drain_secs = annotation(DRAIN_TIME).map(|text| {
-            let nanoseconds = duration::nanoseconds(text)
+            let nanoseconds = duration::parse_nanos(text)
                 .ok()
                 .and_then(|time| u64::try_from(time).ok());
             nanoseconds
                 .map(|time| time.div_ceil(1_000_000_000))
                 .ok_or_else(|| invalid(DRAIN_TIME, text, "a duration, e.g. 30s"))
         });
-        let mut variables = BTreeMap::new();
-        let text = annotation(VARIABLES).unwrap_or_default();
+        let mut env_vars = BTreeMap::new();
+        let text = annotation(ENV_VARS).unwrap_or_default();
         for pair in text.split(';').filter(|pair| !pair.trim().is_empty()) {
             match pair.split_once('=') {
                 Some((name, value)) if !name.trim().is_empty() && !value.contains('=') => {
-                    variables.insert(name.trim().to_owned(), value.to_owned());
+                    env_vars.insert(name.trim().to_owned(), value.to_owned());
                 }
-                _ => return Err(invalid(VARIABLES, text, "the form A=1;B=2")),
+                _ => return Err(invalid(ENV_VARS, text, "the form A=1;B=2")),
             }
         }
         Ok(Self {
             concurrency: concurrency.transpose()?.filter(|threads| *threads > 0),
             drain_secs: drain_secs.transpose()?.unwrap_or(DEFAULT_DRAIN_SECS),
             log_level: annotation("kuma.io/envoy-log-level").map(str::to_owned),
-            variables,
+            env_vars,
         })
     }
 }

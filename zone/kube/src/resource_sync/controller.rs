@@ -59,7 +59,7 @@ pub(crate) async fn run(context: ResourceSyncContext) {
     let mut cp_status = ControlPlaneStatus::default();
     let mut schedule = PollSchedule::new(Instant::now());
     loop {
-        let next_poll = schedule.due();
+        let next_poll = schedule.next_poll_at();
         let next = state
             .next_deadline()
             .map_or(next_poll, |next| next.min(next_poll));
@@ -78,12 +78,12 @@ pub(crate) async fn run(context: ResourceSyncContext) {
             () = tokio::time::sleep_until(next) => {}
         }
         state.find_orphans(&context.control_plane, |_| false).await;
-        state.delete(&context.control_plane).await;
+        state.delete_pending(&context.control_plane).await;
         state.check_ingresses(&context.control_plane).await;
-        if state.write(&context.control_plane).await {
+        if state.write_due(&context.control_plane).await {
             schedule.on_write(Instant::now());
         }
-        if schedule.due() <= Instant::now() {
+        if schedule.next_poll_at() <= Instant::now() {
             state.queue_new_results();
             let status = context.control_plane.status().await;
             let changed_status = status.ok().filter(|status| *status != cp_status);

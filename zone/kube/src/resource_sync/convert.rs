@@ -37,8 +37,8 @@ pub(crate) struct ConvertedObject {
 }
 
 /// Returns `true` for a pod-owned Dataplane left behind by a Kuma control plane. The pod controller
-/// writes Dataplanes for pods, so syncing
-/// these too would make the two controllers overwrite each other.
+/// writes Dataplanes for pods, so syncing these too would make the two controllers overwrite each
+/// other.
 pub(super) fn is_pod_dataplane(kind: &Descriptor, object: &Value) -> bool {
     let owners = object["metadata"]["ownerReferences"].as_array();
     kind.name == Dataplane::DESCRIPTOR.name
@@ -209,8 +209,8 @@ mod tests {
 
     #[test]
     fn invalid_spec_does_not_change_resource_key() {
-        let wrong = json!({ "metadata": { "name": "edge" }, "mesh": "m", "spec": { "conf": { "listeners": 1 } } });
-        assert_eq!(key(&MeshGateway::DESCRIPTOR, wrong), "MeshGateway m/edge");
+        let invalid = json!({ "metadata": { "name": "edge" }, "mesh": "m", "spec": { "conf": { "listeners": 1 } } });
+        assert_eq!(key(&MeshGateway::DESCRIPTOR, invalid), "MeshGateway m/edge");
     }
 
     #[test]

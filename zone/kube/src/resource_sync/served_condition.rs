@@ -12,13 +12,13 @@ pub(super) const SERVED: &str = "Served";
 const MAX_LISTED: usize = 5;
 
 /// Returns the `Served` condition of an object that the control plane rejected.
-pub(super) fn unserved(reason: &'static str) -> StatusCondition {
+pub(super) fn unserved_condition(reason: &'static str) -> StatusCondition {
     let message = "the object is not accepted; proxies keep the last accepted version, if any";
     StatusCondition::new(SERVED, ConditionStatus::False, reason, message)
 }
 
 /// Returns the problems that prevent a resource from being served, fully or in part.
-pub(super) fn problems<'a>(
+pub(super) fn blocking_problems<'a>(
     cp_status: &'a ControlPlaneStatus,
     key: &ResourceKey,
 ) -> impl Iterator<Item = &'a ProblemInfo> {
@@ -29,7 +29,7 @@ pub(super) fn problems<'a>(
 
 /// Returns how many of the mesh's proxies have ACKed `revision`, e.g. `2/3`, and a `Served`
 /// condition that explains the rest.
-pub(super) fn served(
+pub(super) fn served_status(
     cp_status: &ControlPlaneStatus,
     key: &ResourceKey,
     revision: u64,
@@ -48,19 +48,19 @@ pub(super) fn served(
     } else {
         revision
     };
-    let (acked, others): (Vec<&ProxyInfo>, Vec<&ProxyInfo>) = proxies
+    let (acked, unacked): (Vec<&ProxyInfo>, Vec<&ProxyInfo>) = proxies
         .iter()
         .copied()
         .partition(|proxy| proxy.state == "acknowledged" && proxy.acknowledged >= min_revision);
     let count = format!("{}/{}", acked.len(), proxies.len());
-    let nacked = others
+    let nacked = unacked
         .iter()
         .find_map(|proxy| Some((&proxy.id, proxy.rejections.first()?)));
     let describe = |problem: &ProblemInfo| {
         let colon = if problem.field.is_empty() { "" } else { ": " };
         format!("{}{colon}{}", problem.field, problem.reason)
     };
-    let problems: BTreeSet<String> = problems(cp_status, key).map(describe).collect();
+    let problems: BTreeSet<String> = blocking_problems(cp_status, key).map(describe).collect();
     let condition = if let Some((proxy, nack)) = nacked {
         new_condition(
             ConditionStatus::False,
@@ -83,25 +83,25 @@ pub(super) fn served(
             "NoProxies",
             format!("mesh {} has no proxies", key.mesh),
         )
-    } else if others.is_empty() {
+    } else if unacked.is_empty() {
         new_condition(
             ConditionStatus::True,
             SERVED,
             format!("all proxies have acknowledged revision {revision}"),
         )
     } else {
-        let missing = others.iter().any(|proxy| proxy.state == "disconnected");
-        let (status, reason) = if missing {
+        let any_disconnected = unacked.iter().any(|proxy| proxy.state == "disconnected");
+        let (status, reason) = if any_disconnected {
             (ConditionStatus::False, "ProxyDisconnected")
         } else {
             (ConditionStatus::Unknown, "Pending")
         };
-        let mut names: Vec<_> = others
+        let mut names: Vec<_> = unacked
             .iter()
             .take(MAX_LISTED)
             .map(|proxy| proxy.id.as_str())
             .collect();
-        if others.len() > MAX_LISTED {
+        if unacked.len() > MAX_LISTED {
             names.push("others");
         }
         new_condition(status, reason, format!("waiting for {}", names.join(", ")))
@@ -123,7 +123,7 @@ mod tests {
         let cp_status =
             serde_json::from_value(json!({ "role": "global", "zones": zones })).unwrap();
         let key = ResourceKey::new("MeshGateway", "default", "edge");
-        let (count, condition) = served(&cp_status, &key, 7);
+        let (count, condition) = served_status(&cp_status, &key, 7);
         (count, condition.reason, condition.message)
     }
 

@@ -21,15 +21,14 @@ use entry::{Entry, MAX_BACKOFF, backoff_delay};
 /// Maximum number of documents per write request.
 const MAX_BATCH_SIZE: usize = 200;
 /// Retry interval for control plane requests, and the backoff limit while the control plane is
-/// unavailable. That limit is low because an
-/// outage ends for all objects at the same time.
+/// unavailable. That limit is low because an outage ends for all objects at the same time.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_UNAVAILABLE_BACKOFF: Duration = Duration::from_secs(5);
 /// Delay before retrying a deletion that the control plane rejected.
 const DELETE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Kind, namespace and name of an object.
-type Id = (&'static str, String, String);
+type ObjectId = (&'static str, String, String);
 
 /// Result of writing an object to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +44,7 @@ pub(crate) struct ApplyResult {
 /// Sync state of all objects.
 pub(crate) struct SyncState {
     origin: ClusterOrigin,
-    entries: BTreeMap<Id, Entry>,
+    entries: BTreeMap<ObjectId, Entry>,
     /// Resources to delete from the control plane.
     pending_deletes: BTreeMap<ResourceKey, &'static Descriptor>,
     /// Kinds that must be scanned for orphans: resources whose object no longer exists.
@@ -59,11 +58,11 @@ pub(crate) struct SyncState {
     undeletable: BTreeSet<ResourceKey>,
     /// ZoneIngresses that changed in the control plane, possibly only in fields that their zone
     /// writes.
-    changed_ingresses: BTreeSet<Id>,
+    changed_ingresses: BTreeSet<ObjectId>,
     /// Objects with a new write result since the last status poll.
-    new_results: BTreeSet<Id>,
+    new_results: BTreeSet<ObjectId>,
     /// Objects whose status may need an update.
-    status_queue: WorkQueue<Id>,
+    status_queue: WorkQueue<ObjectId>,
     /// Time at which all other objects are added to `status_queue`.
     refresh_all_at: Option<Instant>,
 }
@@ -95,7 +94,7 @@ impl SyncState {
         match event {
             WatcherEvent::Listed(objects) => {
                 let objects = objects.into_iter();
-                let listed: BTreeSet<Id> = objects
+                let listed: BTreeSet<ObjectId> = objects
                     .filter(|object| !is_pod_dataplane(kind, object))
                     .map(|object| self.upsert(kind, object))
                     .collect();
@@ -143,7 +142,7 @@ impl SyncState {
                 // an endless write loop.
                 self.changed_ingresses.insert(id.clone());
             } else if changes.resync {
-                entry.due = Some(now);
+                entry.next_write_at = Some(now);
             } else {
                 entry.schedule_revert(now);
             }
@@ -151,8 +150,7 @@ impl SyncState {
     }
 
     /// Schedules an orphan scan of `kind`. Call this when an object that was never tracked is
-    /// deleted, because its resource may predate this
-    /// process.
+    /// deleted, because its resource may predate this process.
     pub(crate) fn schedule_gc(&mut self, kind: &'static Descriptor) {
         self.gc_pending.insert(kind.name, kind);
     }
@@ -170,7 +168,10 @@ impl SyncState {
             || !self.gc_pending.is_empty()
             || !self.changed_ingresses.is_empty();
         let soon = has_work.then(|| now + RETRY_INTERVAL);
-        let due = self.entries.values().filter_map(|entry| entry.due);
+        let due = self
+            .entries
+            .values()
+            .filter_map(|entry| entry.next_write_at);
         let others = [soon, self.gc_retry_at, self.refresh_all_at]
             .into_iter()
             .flatten();
@@ -179,7 +180,7 @@ impl SyncState {
             .min()
     }
 
-    fn upsert(&mut self, kind: &'static Descriptor, object: Value) -> Id {
+    fn upsert(&mut self, kind: &'static Descriptor, object: Value) -> ObjectId {
         let id = object_id(kind, &object);
         let converted = ConvertedObject::new(object, kind, &self.origin);
         if let Some(entry) = self.entries.get_mut(&id)
@@ -214,7 +215,7 @@ impl SyncState {
             revision: None,
             is_new: false,
             rejection: None,
-            due: Some(Instant::now()),
+            next_write_at: Some(Instant::now()),
             failures: 0,
             written_at: None,
             reverts: None,
@@ -223,7 +224,7 @@ impl SyncState {
         id
     }
 
-    fn remove(&mut self, id: &Id) {
+    fn remove(&mut self, id: &ObjectId) {
         let Some(entry) = self.entries.remove(id) else {
             return;
         };
@@ -245,8 +246,8 @@ impl SyncState {
     }
 
     /// Finds resources whose object was deleted while it was not being watched, and schedules their
-    /// deletion. `retain` selects resources whose
-    /// object exists but cannot be written at the moment.
+    /// deletion. `retain` selects resources whose object exists but cannot be written at the
+    /// moment.
     pub(crate) async fn find_orphans(
         &mut self,
         control_plane: &ControlPlaneClient,
@@ -296,7 +297,7 @@ impl SyncState {
                 Ok(stored) => {
                     let differs = |stored: &Value| entry.converted.differs_from_ingress(stored);
                     if stored.as_ref().is_none_or(differs) {
-                        entry.due.get_or_insert_with(Instant::now);
+                        entry.next_write_at.get_or_insert_with(Instant::now);
                     }
                 }
                 Err(error) => {
@@ -308,7 +309,7 @@ impl SyncState {
     }
 
     /// Deletes the control plane resources of deleted objects.
-    pub(crate) async fn delete(&mut self, control_plane: &ControlPlaneClient) {
+    pub(crate) async fn delete_pending(&mut self, control_plane: &ControlPlaneClient) {
         let mut pending_deletes: Vec<_> = std::mem::take(&mut self.pending_deletes)
             .into_iter()
             .collect();
@@ -334,13 +335,13 @@ impl SyncState {
     }
 
     /// Writes all objects that are due. Returns `true` if there were any.
-    pub(crate) async fn write(&mut self, control_plane: &ControlPlaneClient) -> bool {
+    pub(crate) async fn write_due(&mut self, control_plane: &ControlPlaneClient) -> bool {
         let now = Instant::now();
         let due = self
             .entries
             .iter()
-            .filter(|(_, entry)| entry.due.is_some_and(|due| due <= now));
-        let mut due: Vec<Id> = due.map(|(id, _)| id.clone()).collect();
+            .filter(|(_, entry)| entry.next_write_at.is_some_and(|due| due <= now));
+        let mut due: Vec<ObjectId> = due.map(|(id, _)| id.clone()).collect();
         // Write meshes first, because all other resources depend on them.
         due.sort_by_key(|id| id.0 != Mesh::DESCRIPTOR.name);
         for batch in due.chunks(MAX_BATCH_SIZE) {
@@ -370,7 +371,7 @@ impl SyncState {
     async fn write_batch(
         &mut self,
         control_plane: &ControlPlaneClient,
-        batch: &[Id],
+        batch: &[ObjectId],
     ) -> Result<(), ControlPlaneError> {
         let documents = batch
             .iter()
@@ -389,8 +390,12 @@ impl SyncState {
                         result.outcome == "Unchanged" && *previous <= applied.revision
                     })
                     .unwrap_or(applied.revision);
-                (entry.revision, entry.rejection, entry.due, entry.failures) =
-                    (Some(revision), None, None, 0);
+                (
+                    entry.revision,
+                    entry.rejection,
+                    entry.next_write_at,
+                    entry.failures,
+                ) = (Some(revision), None, None, 0);
                 entry.stored = true;
                 entry.written_at = Some(Instant::now());
                 entry.is_new = result.outcome == "Created";
@@ -400,13 +405,14 @@ impl SyncState {
         Ok(())
     }
 
-    fn schedule_retry(&mut self, batch: &[Id], error: &ControlPlaneError) {
+    fn schedule_retry(&mut self, batch: &[ObjectId], error: &ControlPlaneError) {
         let max_delay = error
             .rejection()
             .map_or(MAX_UNAVAILABLE_BACKOFF, |_| MAX_BACKOFF);
         for id in batch {
             if let Some(entry) = self.entries.get_mut(id) {
-                entry.due = Some(Instant::now() + backoff_delay(entry.failures).min(max_delay));
+                entry.next_write_at =
+                    Some(Instant::now() + backoff_delay(entry.failures).min(max_delay));
                 entry.failures = entry.failures.saturating_add(1);
                 // Report each distinct rejection once, so that retries do not each create an Event.
                 if let Some(problem) = error.rejection()
@@ -422,7 +428,7 @@ impl SyncState {
     /// Returns the write results since the last call. Used for derived objects, which have no
     /// status in the cluster.
     pub(crate) fn take_results(&mut self) -> Vec<ApplyResult> {
-        let to_result = |id: Id| {
+        let to_result = |id: ObjectId| {
             let entry = self.entries.get(&id)?;
             Some(ApplyResult {
                 is_new: entry.is_new,
@@ -436,7 +442,7 @@ impl SyncState {
     }
 }
 
-fn object_id(kind: &Descriptor, object: &Value) -> Id {
+fn object_id(kind: &Descriptor, object: &Value) -> ObjectId {
     let text = |field: &str| {
         object["metadata"][field]
             .as_str()

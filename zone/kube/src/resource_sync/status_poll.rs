@@ -10,8 +10,7 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Delay between a write and the next poll. Proxies usually ACK within it, so one status update is
-/// enough, and the poll does not compete
-/// with the change for CPU.
+/// enough, and the poll does not compete with the change for CPU.
 const POLL_DELAY_AFTER_WRITE: Duration = Duration::from_millis(100);
 
 /// Poll schedule with exponential backoff. A result is reported with a delay of at most the time
@@ -35,7 +34,7 @@ impl PollSchedule {
     }
 
     /// Returns the time of the next poll.
-    pub(super) fn due(&self) -> Instant {
+    pub(super) fn next_poll_at(&self) -> Instant {
         self.last_poll
             + if self.propagating {
                 self.interval
@@ -46,7 +45,7 @@ impl PollSchedule {
 
     /// Records a write, and moves the next poll to at most `POLL_DELAY_AFTER_WRITE` from now.
     pub(super) fn on_write(&mut self, now: Instant) {
-        let due = self.due().min(now + POLL_DELAY_AFTER_WRITE);
+        let due = self.next_poll_at().min(now + POLL_DELAY_AFTER_WRITE);
         self.last_poll = due.checked_sub(POLL_DELAY_AFTER_WRITE).unwrap_or(due);
         (self.propagating, self.interval) = (true, due - self.last_poll);
     }
@@ -76,12 +75,12 @@ mod tests {
     fn polling_backs_off_while_changes_are_pending() {
         let mut now = Instant::now();
         let mut schedule = PollSchedule::new(now);
-        assert_eq!(schedule.due(), now);
+        assert_eq!(schedule.next_poll_at(), now);
         let poll =
             |now: &mut Instant, schedule: &mut PollSchedule, changed: bool, pending: bool| {
                 schedule.on_response(*now, changed);
                 schedule.mark_pending(pending);
-                let interval = schedule.due() - *now;
+                let interval = schedule.next_poll_at() - *now;
                 *now += interval;
                 interval.as_secs()
             };
@@ -89,13 +88,13 @@ mod tests {
         let unchanged = [(); 5].map(|()| poll(&mut now, &mut schedule, false, false));
         assert_eq!(unchanged, [2, 4, 8, 10, 10]);
         schedule.on_write(now);
-        assert!(schedule.due() <= now);
+        assert!(schedule.next_poll_at() <= now);
         assert_eq!(poll(&mut now, &mut schedule, false, false), 1);
         assert_eq!(poll(&mut now, &mut schedule, true, false), 10);
         now -= MAX_POLL_INTERVAL;
         schedule.on_write(now);
         // Continuous writes must not postpone the poll.
         schedule.on_write(now + POLL_DELAY_AFTER_WRITE / 2);
-        assert_eq!(schedule.due(), now + POLL_DELAY_AFTER_WRITE);
+        assert_eq!(schedule.next_poll_at(), now + POLL_DELAY_AFTER_WRITE);
     }
 }

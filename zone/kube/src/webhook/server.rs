@@ -23,8 +23,8 @@ use crate::injection::{InjectionResult, InjectionSettings, inject};
 /// JSON overhead.
 const MAX_BODY_BYTES: usize = 8 << 20;
 /// Requests up to this many bytes are validated inline. That covers the old and the new version of
-/// a typical object with its server metadata.
-/// A client is waiting, and two thread handoffs would take longer than the validation.
+/// a typical object with its server metadata. A client is waiting, and two thread handoffs would
+/// take longer than the validation.
 const MAX_INLINE_BYTES: usize = 32 << 10;
 /// Maximum number of request bodies read concurrently, 128 MiB in total.
 const MAX_CONCURRENT_BODIES: usize = 16;

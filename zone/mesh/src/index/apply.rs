@@ -13,14 +13,14 @@ use super::mesh::MeshIndex;
 use super::{AffectedProxies, Index, opaque};
 
 impl Index {
-    pub(super) fn apply_one(
+    pub(super) fn apply_change(
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
         affected: &mut AffectedProxies,
     ) {
         if opaque::is_policy(key) {
-            affected.problems |= self.opaque_policies.put(key, resource);
+            affected.problems_changed |= self.opaque_policies.put(key, resource);
             return;
         }
         if self.hostnames.apply(key, resource) {
@@ -37,14 +37,14 @@ impl Index {
         match result {
             None => {}
             Some(Ok(())) => {
-                affected.problems |= self.problems.remove(key).is_some();
+                affected.problems_changed |= self.decode_errors.remove(key).is_some();
             }
             Some(Err(error)) => {
                 let reason = format!(
                     "failed to decode the resource, so it is ignored: {error}. Apply it again"
                 );
-                let before = self.problems.insert(key.clone(), reason);
-                affected.problems |= before.as_ref() != self.problems.get(key);
+                let before = self.decode_errors.insert(key.clone(), reason);
+                affected.problems_changed |= before.as_ref() != self.decode_errors.get(key);
             }
         }
     }
@@ -137,7 +137,7 @@ impl Index {
         resource: Option<&Resource>,
         affected: &mut AffectedProxies,
     ) -> Result<(), prost::DecodeError> {
-        let (new, result) = split(resource.map(IndexedEgress::decode));
+        let (new, result) = split_result(resource.map(IndexedEgress::decode));
         let before = self.egresses.remove(&key.name);
         // Ignore egresses of other zones, and egresses that have no port yet.
         let zone = &*self.context.zone;
@@ -168,7 +168,7 @@ impl Index {
         resource: Option<&Resource>,
         affected: &mut AffectedProxies,
     ) -> Result<(), prost::DecodeError> {
-        let (new, result) = split(resource.map(Ingress::decode));
+        let (new, result) = split_result(resource.map(Ingress::decode));
         let zone = self.context.zone.clone();
         let local = |ingresses: &Ingresses| {
             let proxy = ingresses.local(&key.name, &zone)?.clone();
@@ -195,7 +195,7 @@ impl Index {
             .routes(&context.zone, &context.ingress_routes);
         let before = std::mem::replace(&mut context.ingress_routes, routes);
         let now = &context.ingress_routes;
-        if before.addresses != now.addresses {
+        if before.address_count != now.address_count {
             // The weight of local instances depends on the ingress addresses.
             for index in self.meshes.values_mut() {
                 index.ingress_routes_changed(affected);
@@ -239,7 +239,7 @@ impl Index {
 }
 
 /// Splits an optional result into the value and the error.
-pub(super) fn split<T, E>(decoded: Option<Result<T, E>>) -> (Option<T>, Result<(), E>) {
+pub(super) fn split_result<T, E>(decoded: Option<Result<T, E>>) -> (Option<T>, Result<(), E>) {
     match decoded {
         None => (None, Ok(())),
         Some(Ok(value)) => (Some(value), Ok(())),

@@ -75,9 +75,9 @@ impl AvailableServices {
         self.by_mesh.values()
     }
 
-    pub(super) fn available(&self) -> Vec<AvailableService> {
+    pub(super) fn to_advertised(&self) -> Vec<AvailableService> {
         let meshes = self.by_mesh.values();
-        meshes.flat_map(|mesh| mesh.available()).collect()
+        meshes.flat_map(|mesh| mesh.available_services()).collect()
     }
 }
 

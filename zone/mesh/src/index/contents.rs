@@ -10,9 +10,9 @@ use torii_resource::{Resource, ResourceKey};
 
 /// A set of resources. They are shared with the store, so this costs little memory.
 #[derive(Debug, Default)]
-pub(super) struct Contents(BTreeSet<ByKey>);
+pub(super) struct ResourceSet(BTreeSet<ByKey>);
 
-impl Contents {
+impl ResourceSet {
     /// Adds, replaces or removes a resource. Returns whether anything changed.
     pub(super) fn put(&mut self, key: &ResourceKey, resource: Option<&Arc<Resource>>) -> bool {
         let Some(resource) = resource else {

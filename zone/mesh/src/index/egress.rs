@@ -19,7 +19,7 @@ use crate::view::{
 
 impl MeshIndex {
     /// Returns the egress's view of this mesh, or `None` if the mesh does not use zone egress.
-    pub(super) fn egress(
+    pub(super) fn egress_view(
         &self,
         proxy: &ZoneProxy,
         context: &CrossMeshContext,

@@ -50,12 +50,12 @@ impl ExternalServices {
         &self,
         service: &str,
         policies: &PolicySet,
-        proxy: &[&Tags],
+        proxy_tags: &[&Tags],
     ) -> Option<ExternalServiceView> {
         let services: Vec<_> = self.by_service.get(service)?.values().cloned().collect();
         let permitted = services
             .iter()
-            .any(|external| permits(policies, proxy, &external.tags));
+            .any(|external| permits(policies, proxy_tags, &external.tags));
         Some(ExternalServiceView {
             services,
             permitted,
@@ -123,9 +123,9 @@ impl ExternalServices {
 /// Returns whether a proxy with these tag sets may reach an ExternalService with the tags
 /// `external` (policies §4.2). If the mesh has no TrafficPermission, all proxies may
 /// (gateway-xds §4.3).
-fn permits(policies: &PolicySet, proxy: &[&Tags], external: &CompactMap) -> bool {
+fn permits(policies: &PolicySet, proxy_tags: &[&Tags], external: &CompactMap) -> bool {
     let permissions = policies.of_kind::<TrafficPermission>();
     permissions.clone().next().is_none()
         || policy::for_inbound(permissions, external)
-            .is_some_and(|permission| policy::has_source(permission, proxy))
+            .is_some_and(|permission| policy::has_source(permission, proxy_tags))
 }

@@ -75,10 +75,10 @@ impl MeshHostnames {
     /// Applies a change of a lease or of the VIP CIDRs. Returns `false` for other resources and if
     /// nothing changed.
     pub(super) fn apply(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
-        let before = self.leases.name(key).cloned();
+        let before = self.leases.hostname_for_key(key).cloned();
         let changed = self.leases.apply(key, resource);
         if changed {
-            let names = before.iter().chain(self.leases.name(key));
+            let names = before.iter().chain(self.leases.hostname_for_key(key));
             let names: Vec<_> = names.cloned().collect();
             if names.is_empty() {
                 // The CIDRs changed, which affects every hostname.
@@ -257,7 +257,7 @@ fn sources_and_leases<'a>(
             lingering.for_each(|name| sources.add_lingering(name, &leases));
         }
         None => leases
-            .lingering()
+            .lingering_names()
             .for_each(|name| sources.add_lingering(name, &leases)),
     }
     for (mesh, index) in meshes {
@@ -397,15 +397,15 @@ fn collect_sources(
     let mut sources = HostnameSources::default();
     for (mesh, index) in meshes {
         let tables = index.tables();
-        let mut instance =
+        let mut add_instance =
             |(tags, port): (&CompactMap, u32)| sources.add_instance(mesh, &tags.into(), port);
         match scope {
             Some(scope) => {
                 let services = scope.services.iter();
                 let instances = services.flat_map(|service| tables.services.instances_of(service));
-                instances.for_each(&mut instance);
+                instances.for_each(&mut add_instance);
             }
-            None => tables.services.instances().for_each(&mut instance),
+            None => tables.services.instances().for_each(&mut add_instance),
         }
         for external in tables.externals.iter() {
             if let Some((host, port)) = external.host_and_port() {
@@ -429,8 +429,8 @@ fn collect_sources(
         }
     }
     for (mesh, services) in &context.ingress_routes.remotes {
-        let mut add_remote = |add_remote: &Arc<RemoteService>| {
-            let remotes = add_remote.remotes.iter();
+        let mut remote_service = |service: &Arc<RemoteService>| {
+            let remotes = service.remotes.iter();
             remotes.for_each(|remote| sources.add_remote_service(mesh, &(&remote.tags).into()));
         };
         match scope {
@@ -439,9 +439,9 @@ fn collect_sources(
                     .services
                     .iter()
                     .filter_map(|service| services.get(service));
-                in_scope.for_each(&mut add_remote);
+                in_scope.for_each(&mut remote_service);
             }
-            None => services.values().for_each(&mut add_remote),
+            None => services.values().for_each(&mut remote_service),
         }
     }
     sources

@@ -9,7 +9,7 @@ use imbl::OrdMap;
 use torii_resource::CompactMap;
 use torii_resource::tags::MESH;
 
-use crate::index::tunnel::{Tunnels, tunnels};
+use crate::index::tunnel::{Tunnels, compute_tunnels};
 use crate::model::{
     Ingress, IngressTunnels, ProxyId, RemoteEndpoint, RemoteService, ZoneProxy, ingress,
 };
@@ -32,7 +32,7 @@ pub(super) struct IngressRoutes {
     /// ExternalServices that are reachable only through the egress of another zone.
     pub(super) external: RemoteEndpoints,
     /// Number of distinct ingress addresses.
-    pub(super) addresses: u32,
+    pub(super) address_count: u32,
 }
 
 impl Ingresses {
@@ -63,7 +63,7 @@ impl Ingresses {
     /// Returns whether the ingress has an advertised address.
     pub(super) fn is_advertised(&self, name: &str) -> bool {
         let ingress = self.by_name.get(name);
-        ingress.is_some_and(|ingress| !ingress.address.is_empty())
+        ingress.is_some_and(|ingress| !ingress.advertised_address.is_empty())
     }
 
     /// Returns the reverse tunnels of a local ingress, or `None` if it has none.
@@ -73,7 +73,7 @@ impl Ingresses {
 
     /// Recomputes the tunnels and returns the local ingresses whose tunnels changed.
     pub(super) fn refresh_tunnels(&mut self, zone: &str) -> Vec<ProxyId> {
-        let before = std::mem::replace(&mut self.tunnels, tunnels(&self.by_name, zone));
+        let before = std::mem::replace(&mut self.tunnels, compute_tunnels(&self.by_name, zone));
         let local = self.all_local(zone).map(|proxy| &proxy.id);
         let differs = |id: &&ProxyId| before.get(&*id.name) != self.tunnels.get(&*id.name);
         local.filter(differs).cloned().collect()
@@ -89,13 +89,17 @@ impl Ingresses {
     /// Ingresses with the same address are replicas, and each reports all instances of its zone.
     /// Only the first by name that has any services is used.
     pub(super) fn routes(&self, zone: &str, previous: &IngressRoutes) -> IngressRoutes {
-        let mut claimed = BTreeSet::new();
+        let mut used_addresses = BTreeSet::new();
         let (mut internal, mut external) = (EndpointsByService::new(), EndpointsByService::new());
         for (name, ingress) in &self.by_name {
             let remote = !ingress.is_in_zone(zone);
-            let reachable =
-                !ingress.address.is_empty() && ingress.port > 0 && !ingress.services.is_empty();
-            if !remote || !reachable || !claimed.insert((&ingress.address, ingress.port)) {
+            let reachable = !ingress.advertised_address.is_empty()
+                && ingress.advertised_port > 0
+                && !ingress.services.is_empty();
+            if !remote
+                || !reachable
+                || !used_addresses.insert((&ingress.advertised_address, ingress.advertised_port))
+            {
                 continue;
             }
             for available in &ingress.services {
@@ -109,8 +113,8 @@ impl Ingresses {
                 };
                 let services = endpoints.entry(&available.mesh).or_default();
                 services.entry(service).or_default().push(RemoteEndpoint {
-                    address: ingress.address.clone(),
-                    port: ingress.port,
+                    address: ingress.advertised_address.clone(),
+                    port: ingress.advertised_port,
                     tags: (&available.tags).into(),
                     instances: available.instances.max(1),
                     ingress: name.clone(),
@@ -120,7 +124,7 @@ impl Ingresses {
         IngressRoutes {
             remotes: share_unchanged(internal, &previous.remotes),
             external: share_unchanged(external, &previous.external),
-            addresses: u32::try_from(claimed.len()).unwrap_or(u32::MAX),
+            address_count: u32::try_from(used_addresses.len()).unwrap_or(u32::MAX),
         }
     }
 }

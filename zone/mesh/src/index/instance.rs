@@ -60,7 +60,7 @@ impl Index {
 
     /// Returns the instance that a proxy's local application serves on `port`, or `None` if no
     /// ready inbound forwards to that port.
-    pub fn application(&self, proxy: &ProxyId, port: u32) -> Option<Instance> {
+    pub fn application_instance(&self, proxy: &ProxyId, port: u32) -> Option<Instance> {
         let mesh = self.meshes.get(&proxy.mesh)?;
         let networking = mesh.dataplane(&proxy.name)?.spec.networking?;
         let inbound = networking.inbound.iter().find(|inbound| {

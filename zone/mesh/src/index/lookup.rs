@@ -38,26 +38,26 @@ fn exact_service(selector: &Tags) -> Option<&str> {
 #[derive(Debug, Default)]
 pub(super) struct SelectorIndex {
     by_service: BTreeMap<String, Names>,
-    any: Names,
+    wildcard: Names,
 }
 
 impl SelectorIndex {
     pub(super) fn insert(&mut self, name: &Arc<str>, selectors: &[Tags]) {
         if selectors.is_empty() {
-            self.any.insert(name.clone());
+            self.wildcard.insert(name.clone());
         }
         for selector in selectors {
             match exact_service(selector) {
                 Some(service) => insert_name(&mut self.by_service, service, name),
                 None => {
-                    self.any.insert(name.clone());
+                    self.wildcard.insert(name.clone());
                 }
             }
         }
     }
 
     pub(super) fn remove(&mut self, name: &str, selectors: &[Tags]) {
-        self.any.remove(name);
+        self.wildcard.remove(name);
         for selector in selectors {
             if let Some(service) = exact_service(selector) {
                 remove_name(&mut self.by_service, service, name);
@@ -70,7 +70,7 @@ impl SelectorIndex {
         let exact = tags
             .get(SERVICE)
             .and_then(|service| self.by_service.get(service));
-        exact.into_iter().flatten().chain(&self.any)
+        exact.into_iter().flatten().chain(&self.wildcard)
     }
 }
 
@@ -106,7 +106,7 @@ impl TagIndex {
 
     /// Adds the items that any of the selectors may match. An empty selector list may match
     /// everything.
-    pub(super) fn candidates(&self, selectors: &[Tags], found: &mut Names) {
+    pub(super) fn collect_candidates(&self, selectors: &[Tags], found: &mut Names) {
         if selectors.is_empty() {
             found.extend(self.all.iter().cloned());
         }

@@ -30,7 +30,7 @@ use dependents::ServiceDependents;
 use members::invalidate_groups;
 pub(super) use outbounds::CrossMeshLookup;
 
-type Decoded = Result<(), prost::DecodeError>;
+type DecodeResult = Result<(), prost::DecodeError>;
 
 /// The index of one mesh.
 #[derive(Debug)]
@@ -99,7 +99,7 @@ impl MeshIndex {
         Some(self.groups.get(group)?.view(proxy, &self.tables, context))
     }
 
-    pub(super) fn sidecar(
+    pub(super) fn sidecar_view(
         &self,
         name: &str,
         context: &CrossMeshContext,
@@ -251,7 +251,7 @@ impl MeshIndex {
     }
 
     /// Adds the keys of all resources in the tables.
-    pub(super) fn keys(&self, mesh: &str, keys: &mut BTreeSet<ResourceKey>) {
+    pub(super) fn collect_keys(&self, mesh: &str, keys: &mut BTreeSet<ResourceKey>) {
         let tables = &self.tables;
         add_keys::<kinds::Dataplane>(mesh, tables.dataplanes.names(), keys);
         add_keys::<kinds::MeshGateway>(mesh, tables.gateways.names(), keys);

@@ -91,7 +91,7 @@ fn port_endpoints(
     let mut ports = service.spec.ports.iter();
     let target = ports
         .find(|candidate| candidate.port == port)
-        .and_then(|candidate| candidate.target());
+        .and_then(|candidate| candidate.numeric_target_port());
     let service_name = selector.dataplane_tags.get(SERVICE);
     let services: Vec<_> = match service_name {
         Some(name) => tables.services.get(name).into_iter().collect(),

@@ -55,7 +55,7 @@ impl OpaquePolicies {
     }
 
     /// Adds the keys of all opaque policies to `into`.
-    pub(super) fn keys(&self, into: &mut BTreeSet<ResourceKey>) {
+    pub(super) fn collect_keys(&self, into: &mut BTreeSet<ResourceKey>) {
         for ((kind, mesh), names) in &self.groups {
             into.extend(names.keys().map(|name| ResourceKey {
                 kind: kind.clone(),
@@ -92,7 +92,7 @@ impl OpaquePolicies {
                     "this zone does not apply {kind} {}{more}{origin}; only proxies in Kuma zones apply this kind",
                     listed.join(", ")
                 ),
-                readable: true,
+                is_decoded: true,
             }
         })
     }

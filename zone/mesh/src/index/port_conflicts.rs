@@ -87,8 +87,8 @@ impl Index {
                 Some((proxy, group.gateway()?))
             });
             let gateways: Vec<(&ProxyId, &Arc<Gateway>)> = gateways.collect();
-            for (number, (proxy, gateway)) in gateways.iter().enumerate() {
-                let before = gateways[..number].iter();
+            for (index, (proxy, gateway)) in gateways.iter().enumerate() {
+                let before = gateways[..index].iter();
                 let others = before.filter(|(_, other)| other.key != gateway.key);
                 conflicts.extend(others.filter_map(|(other, others)| {
                     Some(PortConflict {

@@ -14,7 +14,7 @@ use crate::model::{IndexedInbound, Service, parse_ip};
 use crate::protocol::Protocol;
 
 /// Key of an inbound: service, Dataplane, and index in the Dataplane.
-type Member = (Arc<str>, Arc<str>, usize);
+type InboundKey = (Arc<str>, Arc<str>, usize);
 
 /// The address of a Dataplane. DNS names sort after IP addresses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,9 +29,9 @@ type AddressKey = (Host, u32, Arc<str>, Arc<str>, usize);
 /// All inbounds, sorted by service. A single map is used because most services have few inbounds,
 /// so per-service maps would be nearly empty.
 #[derive(Debug, Default)]
-struct Members(BTreeMap<Member, IndexedInbound>);
+struct InboundsByService(BTreeMap<InboundKey, IndexedInbound>);
 
-impl Members {
+impl InboundsByService {
     fn for_service(&self, service: &Arc<str>) -> impl Iterator<Item = &IndexedInbound> + Clone {
         let first = (service.clone(), Arc::default(), 0);
         let members = self.0.range(first..);
@@ -57,7 +57,7 @@ impl Members {
 pub(super) struct Services {
     /// Services are built lazily, because only the last of many changes in a batch matters.
     by_name: BTreeMap<Arc<str>, OnceLock<Arc<Service>>>,
-    members: Members,
+    inbounds: InboundsByService,
     by_address: BTreeSet<AddressKey>,
     /// The services as of the last [`Self::update_snapshot`].
     snapshot: OrdMap<Arc<str>, Arc<Service>>,
@@ -107,7 +107,7 @@ impl Services {
             if old == new {
                 continue;
             }
-            let members = &mut self.members;
+            let members = &mut self.inbounds;
             changes.tag_sets_changed |=
                 new.iter().any(|(_, inbound)| !members.has_tags_of(inbound));
             let member = |index| (name.clone(), dataplane.clone(), index);
@@ -149,7 +149,7 @@ impl Services {
 
     pub(super) fn get(&self, name: &str) -> Option<&Arc<Service>> {
         let (name, built) = self.by_name.get_key_value(name)?;
-        Some(built.get_or_init(|| Arc::new(build(name, self.members.for_service(name)))))
+        Some(built.get_or_init(|| Arc::new(build_service(name, self.inbounds.for_service(name)))))
     }
 
     /// Returns whether any Dataplane has an inbound of this service.
@@ -165,19 +165,19 @@ impl Services {
     /// Returns whether any inbound of `service`, ready or not, matches `tags`.
     pub(super) fn has_matching(&self, service: &str, tags: &Tags) -> bool {
         let entry = self.by_name.get_key_value(service).into_iter();
-        let mut inbounds = entry.flat_map(|(service, _)| self.members.for_service(service));
+        let mut inbounds = entry.flat_map(|(service, _)| self.inbounds.for_service(service));
         inbounds.any(|inbound| match_rank(tags, &inbound.endpoint.tags).is_some())
     }
 
     /// Returns the tags and port of each inbound, ready or not.
     pub(super) fn instances(&self) -> impl Iterator<Item = (&CompactMap, u32)> {
-        self.members.0.values().map(tags_and_port)
+        self.inbounds.0.values().map(tags_and_port)
     }
 
     /// Like [`Self::instances`], for one service.
     pub(super) fn instances_of(&self, service: &str) -> impl Iterator<Item = (&CompactMap, u32)> {
         let entry = self.by_name.get_key_value(service).into_iter();
-        let inbounds = entry.flat_map(|(service, _)| self.members.for_service(service));
+        let inbounds = entry.flat_map(|(service, _)| self.inbounds.for_service(service));
         inbounds.map(tags_and_port)
     }
 
@@ -193,7 +193,7 @@ impl Services {
 
     /// Returns the Dataplane that has a ready inbound of `service` at this address.
     pub(super) fn ready_at(&self, service: &str, ip: IpAddr, port: u32) -> Option<&Arc<str>> {
-        self.ready(service, Host::Ip(ip), port)
+        self.find_ready_dataplane(service, Host::Ip(ip), port)
     }
 
     /// Like [`Self::ready_at`], for a DNS name.
@@ -203,17 +203,17 @@ impl Services {
         name: &Arc<str>,
         port: u32,
     ) -> Option<&Arc<str>> {
-        self.ready(service, Host::Name(name.clone()), port)
+        self.find_ready_dataplane(service, Host::Name(name.clone()), port)
     }
 
-    fn ready(&self, service: &str, host: Host, port: u32) -> Option<&Arc<str>> {
+    fn find_ready_dataplane(&self, service: &str, host: Host, port: u32) -> Option<&Arc<str>> {
         let (service, _) = self.by_name.get_key_value(service)?;
         let first: AddressKey = (host, port, service.clone(), Arc::from(""), 0);
         let same = |key: &&AddressKey| (&key.0, key.1, &key.2) == (&first.0, port, service);
         let mut entries = self.by_address.range(first.clone()..).take_while(same);
         let ready = entries.find(|(.., dataplane, index)| {
             let member = (service.clone(), dataplane.clone(), *index);
-            let inbound = self.members.0.get(&member);
+            let inbound = self.inbounds.0.get(&member);
             inbound.is_some_and(|inbound| inbound.ready)
         });
         ready.map(|(.., dataplane, _)| dataplane)
@@ -254,7 +254,7 @@ fn address_key(dataplane: &Arc<str>, index: usize, inbound: &IndexedInbound) -> 
     )
 }
 
-fn build<'a>(
+fn build_service<'a>(
     name: &Arc<str>,
     members: impl Iterator<Item = &'a IndexedInbound> + Clone,
 ) -> Service {

@@ -83,7 +83,7 @@ impl Tables {
     pub(super) fn upstreams<'a>(
         &self,
         referenced: ReferencedNames<impl Iterator<Item = &'a Arc<str>> + Clone>,
-        proxy: &[&Tags],
+        proxy_tags: &[&Tags],
         (local_addresses, ipv6): (LocalAddresses, bool),
         context: &CrossMeshContext,
     ) -> UpstreamView {
@@ -101,7 +101,7 @@ impl Tables {
                 .collect(),
             externals: services()
                 .filter_map(|name| {
-                    let external = self.externals.view(name, &self.policies, proxy)?;
+                    let external = self.externals.view(name, &self.policies, proxy_tags)?;
                     Some((name.clone(), Arc::new(external)))
                 })
                 .collect(),
@@ -111,7 +111,7 @@ impl Tables {
                     Some((name.clone(), remote_service.clone()))
                 })
                 .collect(),
-            remote_ingress_count: context.ingress_routes.addresses,
+            remote_ingress_count: context.ingress_routes.address_count,
             egresses: context.egresses.clone(),
             hosts: context.hosts.clone(),
             secrets: referenced
@@ -132,7 +132,7 @@ impl Tables {
     /// views are cheap to build and to compare, because they share unchanged data.
     pub(super) fn all_upstreams(
         &self,
-        proxy: &[&Tags],
+        proxy_tags: &[&Tags],
         local: (LocalAddresses, bool),
         context: &CrossMeshContext,
     ) -> UpstreamView {
@@ -145,7 +145,7 @@ impl Tables {
             services: self.services.snapshot().clone(),
             last_protocols: self.last_protocols.all().clone(),
             remote_services: remote_services.cloned().unwrap_or_default(),
-            ..self.upstreams(external, proxy, local, context)
+            ..self.upstreams(external, proxy_tags, local, context)
         }
     }
 

@@ -129,7 +129,7 @@ fn id(name: &str) -> ProxyId {
 fn put(index: &mut Index, resource: Resource) -> AffectedProxies {
     AffectedProxies {
         sidecars: BTreeSet::new(),
-        problems: false,
+        problems_changed: false,
         ..index.apply([(resource.key.clone(), Some(Arc::new(resource)))])
     }
 }
@@ -137,7 +137,7 @@ fn put(index: &mut Index, resource: Resource) -> AffectedProxies {
 fn delete(index: &mut Index, resource: &Resource) -> AffectedProxies {
     AffectedProxies {
         sidecars: BTreeSet::new(),
-        problems: false,
+        problems_changed: false,
         ..index.apply([(resource.key.clone(), None)])
     }
 }

@@ -12,7 +12,7 @@ use crate::model::{AcceptorIngress, Ingress, IngressTunnels, InitiatorIngress};
 pub(super) type Tunnels = BTreeMap<Arc<str>, IngressTunnels>;
 
 /// Computes the tunnels of the ingresses in `zone`, given the ingresses of all zones.
-pub(super) fn tunnels(ingresses: &BTreeMap<Arc<str>, Ingress>, zone: &str) -> Tunnels {
+pub(super) fn compute_tunnels(ingresses: &BTreeMap<Arc<str>, Ingress>, zone: &str) -> Tunnels {
     let local = ingresses
         .iter()
         .filter(|(_, ingress)| ingress.is_in_zone(zone));
@@ -68,14 +68,14 @@ fn matching_initiator(
     zone: &str,
 ) -> Option<InitiatorIngress> {
     let end = initiator.tunnel.as_ref()?;
-    let address_matches =
-        initiator.address == acceptor.address && initiator_ports(port).contains(&initiator.port);
+    let address_matches = initiator.advertised_address == acceptor.advertised_address
+        && initiator_ports(port).contains(&initiator.advertised_port);
     let targets_zone =
         matches!(&end.role, TunnelRole::Initiator { target_zone } if target_zone == zone);
     (targets_zone && address_matches).then_some(InitiatorIngress {
         id: end.id(&initiator.zone),
-        port: initiator.port,
-        key: end.key.clone()?,
+        port: initiator.advertised_port,
+        key_hash: end.key.clone()?,
     })
 }
 
@@ -85,11 +85,11 @@ fn matching_acceptor(initiator: &Ingress, acceptor: &Ingress) -> Option<Acceptor
     let TunnelRole::Acceptor { port } = end.role else {
         return None;
     };
-    let address_matches =
-        initiator.address == acceptor.address && initiator_ports(port).contains(&initiator.port);
+    let address_matches = initiator.advertised_address == acceptor.advertised_address
+        && initiator_ports(port).contains(&initiator.advertised_port);
     address_matches.then_some(AcceptorIngress {
-        address: acceptor.address.clone(),
+        address: acceptor.advertised_address.clone(),
         port,
-        key: end.key.clone()?,
+        key_hash: end.key.clone()?,
     })
 }

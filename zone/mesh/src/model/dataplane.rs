@@ -72,7 +72,7 @@ pub(crate) fn admin_endpoint(port: u32) -> Option<(IpAddr, u32)> {
 
 fn admin_port(networking: &Networking) -> u32 {
     let admin = networking.admin.as_ref();
-    admin.map_or(kinds::Dataplane::ADMIN_PORT, |admin| admin.port)
+    admin.map_or(kinds::Dataplane::DEFAULT_ADMIN_PORT, |admin| admin.port)
 }
 
 /// A Dataplane that runs next to an application: a service or a delegated gateway.

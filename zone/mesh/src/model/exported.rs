@@ -48,7 +48,7 @@ impl ExportedService {
 impl ExportedMesh {
     /// Returns the `availableServices` entries, which count instances by tag set. Cross-mesh
     /// gateways are marked with the mesh tag.
-    pub(crate) fn available(&self) -> impl Iterator<Item = AvailableService> {
+    pub(crate) fn available_services(&self) -> impl Iterator<Item = AvailableService> {
         let services = self.services.iter();
         services.flat_map(|service| {
             let mut counts: BTreeMap<Tags, u32> = BTreeMap::new();

@@ -15,9 +15,9 @@ pub(crate) struct Ingress {
     /// Zone of the ingress. Empty for a local one.
     pub(crate) zone: String,
     /// The IP address or hostname advertised to other zones, or empty if there is none.
-    pub(crate) address: Arc<str>,
+    pub(crate) advertised_address: Arc<str>,
     /// The advertised port, or 0 if there is none.
-    pub(crate) port: u32,
+    pub(crate) advertised_port: u32,
     /// The zone's available services, in document order.
     pub(crate) services: Vec<AvailableService>,
     /// The role of the ingress in reverse tunnels, if any.
@@ -43,8 +43,8 @@ impl Ingress {
             proxy: Arc::new(proxy),
             tunnel: TunnelEnd::from_resource(resource),
             zone: spec.zone,
-            address: Arc::from(networking.advertised_address),
-            port: networking.advertised_port,
+            advertised_address: Arc::from(networking.advertised_address),
+            advertised_port: networking.advertised_port,
             services: spec.available_services,
         })
     }

@@ -54,7 +54,7 @@ impl MeshSettings {
     pub(crate) fn is_ca_secret(&self, secret: &str) -> bool {
         let secrets = self
             .mtls()
-            .map(|backend| mesh_ca::secrets(&self.name, backend));
+            .map(|backend| mesh_ca::referenced_secrets(&self.name, backend));
         let mut secrets = secrets.iter().flatten();
         secrets.any(|key| key.name == secret)
     }

@@ -85,7 +85,7 @@ pub(crate) struct MeshServicePort {
 
 impl MeshServicePort {
     /// Returns the inbound port of the instances, if it is numeric.
-    pub(crate) fn target(&self) -> Option<u32> {
+    pub(crate) fn numeric_target_port(&self) -> Option<u32> {
         self.target_port.as_ref()?.as_u64()?.try_into().ok()
     }
 

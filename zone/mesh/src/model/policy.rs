@@ -24,13 +24,13 @@ pub(crate) struct PolicySet {
 /// The old and new versions of a changed policy.
 #[derive(Debug)]
 pub(crate) struct ChangedPolicy {
-    values: Vec<Arc<dyn AnyPolicy>>,
+    versions: Vec<Arc<dyn AnyPolicy>>,
 }
 
 impl ChangedPolicy {
     /// Returns whether either version selects these tags.
     pub(crate) fn selects(&self, tags: &Tags) -> bool {
-        self.values
+        self.versions
             .iter()
             .any(|policy| policy.selects(tags).is_some())
     }
@@ -59,7 +59,7 @@ impl PolicySet {
         if same {
             return None;
         }
-        let values = before.into_iter().chain(&new).cloned().collect();
+        let versions = before.into_iter().chain(&new).cloned().collect();
         let by_kind = Arc::make_mut(&mut self.by_kind);
         let table = Arc::make_mut(by_kind.entry(kind).or_default());
         match new {
@@ -69,7 +69,7 @@ impl PolicySet {
         if table.is_empty() {
             by_kind.remove(kind);
         }
-        Some(ChangedPolicy { values })
+        Some(ChangedPolicy { versions })
     }
 
     /// Returns the policies of all kinds.
@@ -112,8 +112,8 @@ impl PolicySet {
         let mut tables = self.by_kind.iter().zip(&*other.by_kind);
         Arc::ptr_eq(&self.by_kind, &other.by_kind)
             || self.by_kind.len() == other.by_kind.len()
-                && tables.all(|((kind, policy), (other_kind, other))| {
-                    kind == other_kind && Arc::ptr_eq(policy, other)
+                && tables.all(|((kind, table), (other_kind, other))| {
+                    kind == other_kind && Arc::ptr_eq(table, other)
                 })
     }
 
@@ -137,17 +137,17 @@ impl PolicySet {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListenerPolicies {
     /// Sorted by name. Contains no empty lists.
-    by_kind: BTreeMap<&'static str, Vec<Ranked>>,
+    by_kind: BTreeMap<&'static str, Vec<RankedPolicy>>,
 }
 
 /// A policy whose sources match, with the specificity of the match.
 #[derive(Clone, Debug)]
-struct Ranked {
+struct RankedPolicy {
     policy: Arc<dyn AnyPolicy>,
     rank: TagRank,
 }
 
-impl PartialEq for Ranked {
+impl PartialEq for RankedPolicy {
     /// Compares the policy by identity and the rank by value.
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.policy, &other.policy) && self.rank == other.rank
@@ -172,12 +172,12 @@ impl ListenerPolicies {
     pub(crate) fn update(&mut self, kind: &'static str, tags: &Tags, all: &PolicySet) {
         let ranked = all.by_kind_name(kind).filter_map(|policy| {
             let rank = policy.selects(tags)?;
-            Some(Ranked {
+            Some(RankedPolicy {
                 policy: policy.clone(),
                 rank,
             })
         });
-        let ranked: Vec<Ranked> = ranked.collect();
+        let ranked: Vec<RankedPolicy> = ranked.collect();
         if ranked.is_empty() {
             self.by_kind.remove(kind);
         } else {

@@ -54,9 +54,9 @@ impl IndexedRoute {
                 .into_iter()
                 .map(|selector| selector.r#match)
                 .collect(),
-            services: conf.as_ref().map(services).unwrap_or_default(),
+            services: conf.as_ref().map(referenced_services).unwrap_or_default(),
             invalid_patterns: match &conf {
-                Some(RouteConf::Http(http)) => invalid_patterns(http),
+                Some(RouteConf::Http(http)) => find_invalid_patterns(http),
                 _ => BTreeMap::new(),
             },
             conf,
@@ -141,7 +141,7 @@ fn destinations(conf: &RouteConf) -> Vec<&Tags> {
     destinations
 }
 
-fn services(conf: &RouteConf) -> BTreeSet<Arc<str>> {
+fn referenced_services(conf: &RouteConf) -> BTreeSet<Arc<str>> {
     let destinations = destinations(conf).into_iter();
     let services = destinations.filter_map(|destination| destination.get(SERVICE));
     services
@@ -149,7 +149,7 @@ fn services(conf: &RouteConf) -> BTreeSet<Arc<str>> {
         .collect()
 }
 
-fn invalid_patterns(http: &HttpRoute) -> BTreeMap<(usize, usize), Violation> {
+fn find_invalid_patterns(http: &HttpRoute) -> BTreeMap<(usize, usize), Violation> {
     let mut invalid = BTreeMap::new();
     for (i, rule) in http.rules.iter().enumerate() {
         for (j, matcher) in rule.matches.iter().enumerate() {

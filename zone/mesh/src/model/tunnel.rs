@@ -36,7 +36,7 @@ pub struct InitiatorIngress {
     /// The acceptor's port that forwards to this ingress.
     pub port: u32,
     /// Base64-encoded SHA-256 hash of its key.
-    pub key: String,
+    pub key_hash: String,
 }
 
 /// An ingress in another zone that accepts tunnels.
@@ -47,7 +47,7 @@ pub struct AcceptorIngress {
     /// The port on which tunnels are accepted.
     pub port: u32,
     /// Base64-encoded SHA-256 hash of its key.
-    pub key: String,
+    pub key_hash: String,
 }
 
 /// The tunnel settings that an ingress declares in its labels.

@@ -28,7 +28,7 @@ impl ZoneProxy {
             id,
             address: address.to_owned(),
             port,
-            admin_port: admin.map_or(Dataplane::ADMIN_PORT, |admin| admin.port),
+            admin_port: admin.map_or(Dataplane::DEFAULT_ADMIN_PORT, |admin| admin.port),
         }
     }
 

@@ -60,8 +60,10 @@ impl EcdsListener {
             }
             // Chains that differ only by a ProxyTemplate's changes would get the same name, so the
             // later ones stay inline.
-            let seen = tcp_proxies.iter().any(|seen| seen.name == target);
-            if config.type_url != TcpProxy::type_url() || seen {
+            let is_duplicate = tcp_proxies
+                .iter()
+                .any(|is_duplicate| is_duplicate.name == target);
+            if config.type_url != TcpProxy::type_url() || is_duplicate {
                 return None;
             }
             tcp_proxies.push(Arc::new(tcp_proxy_resource(
@@ -100,7 +102,7 @@ pub(super) fn rewrite_filters(
     mut change: impl FnMut(&str, Any) -> Option<ConfigType>,
 ) -> Option<Bytes> {
     let body = wire::rewrite_fields(&original.body, &CHAIN_FIELDS, |chain| {
-        let name = format!("{}:{}", original.name, hostname(chain));
+        let name = format!("{}:{}", original.name, chain_server_names(chain));
         wire::rewrite_fields(chain, &[FILTERS_FIELD], |filter| {
             let mut filter = Filter::decode(filter.clone()).ok()?;
             let Some(ConfigType::TypedConfig(config)) = filter.config_type.take() else {
@@ -139,10 +141,10 @@ pub(super) fn with_body(
 }
 
 /// Returns the server names that a filter chain matches, or `*`.
-fn hostname(chain: &Bytes) -> String {
-    let matching = wire::fields(chain).find(|field| field.tag == CHAIN_MATCH_FIELD);
-    let matching = matching.and_then(|field| FilterChainMatch::decode(field.content).ok());
-    match matching.map(|matching| matching.server_names) {
+fn chain_server_names(chain: &Bytes) -> String {
+    let chain_match = wire::fields(chain).find(|field| field.tag == CHAIN_MATCH_FIELD);
+    let chain_match = chain_match.and_then(|field| FilterChainMatch::decode(field.content).ok());
+    match chain_match.map(|chain_match| chain_match.server_names) {
         Some(names) if !names.is_empty() => names.join(","),
         _ => name::ANY_HOST.to_owned(),
     }

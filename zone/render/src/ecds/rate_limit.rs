@@ -23,7 +23,7 @@ use torii_proto::envoy::r#type::v3::TokenBucket;
 use torii_resource::kinds::RateLimit;
 use torii_resource::policy::Policy;
 
-use crate::policy::rate_limit::{self, FILTER, POLICY};
+use crate::policy::rate_limit::{self, FILTER, POLICY_KEY};
 use crate::resource::XdsResource;
 use crate::wire;
 
@@ -104,7 +104,7 @@ impl RateLimitFilters {
 
     /// Returns the name of the filter that limits a route with this policy and configuration, or
     /// `None` if the route keeps its own bucket.
-    pub(super) fn filter(&self, policy: &str, per_route: &Any) -> Option<String> {
+    pub(super) fn filter_for_route(&self, policy: &str, per_route: &Any) -> Option<String> {
         let assignment = self.assignments.get(policy)?;
         (assignment.per_route == *per_route).then(|| filter_name(assignment.filter))
     }
@@ -153,7 +153,10 @@ fn choose_filter(
 /// Builds the ECDS resource of a filter, with one bucket per policy and bucket name.
 fn filter_resource(filter: usize, limits: &[(&str, LocalRateLimit)]) -> XdsResource {
     let descriptors = limits.iter().map(|(name, limit)| LocalRateLimitDescriptor {
-        entries: vec![entry(POLICY, name), entry(BUCKET_KEY, "")],
+        entries: vec![
+            descriptor_entry(POLICY_KEY, name),
+            descriptor_entry(BUCKET_KEY, ""),
+        ],
         token_bucket: limit.token_bucket,
         ..LocalRateLimitDescriptor::default()
     });
@@ -163,14 +166,14 @@ fn filter_resource(filter: usize, limits: &[(&str, LocalRateLimit)]) -> XdsResou
             // The default bucket is for requests that no policy limits.
             token_bucket: Some(TokenBucket {
                 max_tokens: u32::MAX,
-                tokens_per_fill: wire::number(u32::MAX),
+                tokens_per_fill: wire::uint32(u32::MAX),
                 fill_interval: wire::millis(1_000),
             }),
             always_consume_default_token_bucket: Some(BoolValue { value: false }),
-            max_dynamic_descriptors: wire::number(MAX_BUCKETS),
+            max_dynamic_descriptors: wire::uint32(MAX_BUCKETS),
             rate_limits: vec![RateLimitActions {
                 actions: vec![
-                    route_metadata_action(POLICY),
+                    route_metadata_action(POLICY_KEY),
                     route_metadata_action(BUCKET_KEY),
                 ],
                 ..RateLimitActions::default()
@@ -191,7 +194,7 @@ fn filter_resource(filter: usize, limits: &[(&str, LocalRateLimit)]) -> XdsResou
 }
 
 /// Builds a descriptor entry. An empty value is a wildcard.
-fn entry(key: &str, value: &str) -> Entry {
+fn descriptor_entry(key: &str, value: &str) -> Entry {
     Entry {
         key: key.to_owned(),
         value: value.to_owned(),

@@ -138,12 +138,12 @@ fn route_resource(name: &str, routes: &Bytes) -> Option<XdsResource> {
     for field in wire::fields(routes).filter(|field| field.tag != NAME_FIELD) {
         body.extend_from_slice(&field.raw);
     }
-    let clusters = clusters(&RouteConfiguration::decode(routes.clone()).ok()?);
+    let clusters = referenced_clusters(&RouteConfiguration::decode(routes.clone()).ok()?);
     Some(XdsResource::from_body(name, Bytes::from(body)).with_clusters(clusters))
 }
 
 /// Returns the clusters that the routes refer to.
-fn clusters(routes: &RouteConfiguration) -> BTreeSet<Arc<str>> {
+fn referenced_clusters(routes: &RouteConfiguration) -> BTreeSet<Arc<str>> {
     let hosts = routes.virtual_hosts.iter();
     let actions = hosts
         .flat_map(|host| &host.routes)

@@ -9,7 +9,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 
 use crate::ecds::rate_limit::{BUCKET_KEY, RateLimitFilters};
 use crate::gateway::route::{ROUTES, TYPED_PER_FILTER_CONFIG, VIRTUAL_HOSTS};
-use crate::policy::rate_limit::{FILTER, POLICY};
+use crate::policy::rate_limit::{FILTER, POLICY_KEY};
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::{filter_config, wire};
 
@@ -48,16 +48,16 @@ pub(super) fn convert(
 /// Replaces a route's inline token bucket with a reference to a named bucket. Returns `None` if the
 /// route has no rate limit or no filter is assigned to it.
 fn convert_route(host: &[u8], route: &Bytes, rate_limits: &RateLimitFilters) -> Option<Vec<u8>> {
-    let mut matching = Bytes::new();
+    let mut route_match = Bytes::new();
     let mut metadata = Metadata::default();
     let mut inline_limit = None;
     let mut encoded = Vec::with_capacity(route.len());
     for field in wire::fields(route) {
         match field.tag {
-            MATCH_FIELD => matching = field.content,
+            MATCH_FIELD => route_match = field.content,
             METADATA_FIELD => metadata = Metadata::decode(field.content).ok()?,
             TYPED_PER_FILTER_CONFIG => {
-                let (name, config) = entry(&field.content);
+                let (name, config) = decode_map_entry(&field.content);
                 if *name == *FILTER.as_bytes() {
                     inline_limit = Some(Any::decode(config).ok()?);
                     continue;
@@ -67,31 +67,35 @@ fn convert_route(host: &[u8], route: &Bytes, rate_limits: &RateLimitFilters) -> 
         }
         encoded.extend_from_slice(&field.raw);
     }
-    let policy_value = metadata.filter_metadata.get(FILTER)?.fields.get(POLICY)?;
+    let policy_value = metadata
+        .filter_metadata
+        .get(FILTER)?
+        .fields
+        .get(POLICY_KEY)?;
     let Some(Kind::StringValue(policy)) = &policy_value.kind else {
         return None;
     };
-    let filter = rate_limits.filter(policy, &inline_limit?)?;
+    let filter = rate_limits.filter_for_route(policy, &inline_limit?)?;
     // The bucket name depends only on the host and the match, so the bucket survives changes to the
     // route's destination and actions.
     let host = String::from_utf8_lossy(host);
-    let bucket = format!("{host} {}", XdsResourceVersion::from_body(&matching));
-    let names = [(BUCKET_KEY, bucket), (POLICY, policy.clone())];
-    let names = names.map(|(key, value)| (key, Kind::StringValue(value)));
-    let names = wire::encode_struct(&names.into());
+    let bucket = format!("{host} {}", XdsResourceVersion::from_body(&route_match));
+    let bucket_metadata = [(BUCKET_KEY, bucket), (POLICY_KEY, policy.clone())];
+    let bucket_metadata = bucket_metadata.map(|(key, value)| (key, Kind::StringValue(value)));
+    let bucket_metadata = wire::encode_struct(&bucket_metadata.into());
     // Protobuf keeps the last map entry for a key, so this replaces the existing one.
-    let names = wire::map(FILTER_METADATA_FIELD, [(FILTER, names)]);
-    wire::append(&mut encoded, METADATA_FIELD, &names);
+    let bucket_metadata = wire::encode_map(FILTER_METADATA_FIELD, [(FILTER, bucket_metadata)]);
+    wire::append(&mut encoded, METADATA_FIELD, &bucket_metadata);
     let overrides = [
         (FILTER, filter_config::disabled().encode_to_vec()),
         (&*filter, filter_config::enabled().encode_to_vec()),
     ];
-    encoded.extend(wire::map(TYPED_PER_FILTER_CONFIG, overrides));
+    encoded.extend(wire::encode_map(TYPED_PER_FILTER_CONFIG, overrides));
     Some(encoded)
 }
 
 /// Returns the key and value of an encoded map entry.
-fn entry(entry: &Bytes) -> (Bytes, Bytes) {
+fn decode_map_entry(entry: &Bytes) -> (Bytes, Bytes) {
     let (mut key, mut value) = (Bytes::new(), Bytes::new());
     for field in wire::fields(entry) {
         match field.tag {

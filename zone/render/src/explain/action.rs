@@ -20,7 +20,7 @@ use crate::explain::trace::{
     BackendProblem, BackendTrace, EditKind, EditTrace, Forwarded, HeaderLine, LocalReply,
     MirrorTrace, RequestOutcome, ResponseSource,
 };
-use crate::gateway::action::{ClusterRef, EncodedRouteAction as Routed};
+use crate::gateway::action::{ClusterRef, ForwardAction};
 use crate::gateway::entry::{Forward, PathMatch, PathRewrite, Redirect, RouteEntry, RuleAction};
 use crate::gateway::redirect::{RedirectPort, RedirectTarget};
 use crate::gateway::tags;
@@ -38,7 +38,7 @@ pub(super) struct MatchedRoute<'m, 'a> {
 }
 
 /// Returns the response of a virtual host without routes.
-pub(super) fn no_routes(host_headers: &[HeaderValueOption], headers: &Headers) -> LocalReply {
+pub(super) fn no_routes_reply(host_headers: &[HeaderValueOption], headers: &Headers) -> LocalReply {
     LocalReply {
         by: ResponseSource::Gateway,
         response_edits: MutationLevel::from_envoy(&[], host_headers).evaluate_response(headers),
@@ -47,14 +47,14 @@ pub(super) fn no_routes(host_headers: &[HeaderValueOption], headers: &Headers) -
 }
 
 /// Returns the backends of a connection to a TCP or TLS listener.
-pub(super) fn connected(model: &Model<'_>, clusters: &[TcpCluster<'_>]) -> RequestOutcome {
+pub(super) fn tcp_outcome(model: &Model<'_>, clusters: &[TcpCluster<'_>]) -> RequestOutcome {
     let total: f64 = clusters
         .iter()
         .map(|tcp_cluster| f64::from(tcp_cluster.weight))
         .sum();
     let backends = clusters.iter().map(|tcp_cluster| {
         let weight = (tcp_cluster.weight, total);
-        let backend = backend(&tcp_cluster.cluster, weight);
+        let backend = backend_trace(&tcp_cluster.cluster, weight);
         let problem = |reason: &str| BackendProblem {
             status: None,
             reason: reason.to_owned(),
@@ -71,7 +71,7 @@ pub(super) fn connected(model: &Model<'_>, clusters: &[TcpCluster<'_>]) -> Reque
 }
 
 /// Creates a backend trace with only the cluster and its share of the total weight.
-pub(super) fn backend(cluster: &str, (weight, total): (u32, f64)) -> BackendTrace {
+pub(super) fn backend_trace(cluster: &str, (weight, total): (u32, f64)) -> BackendTrace {
     BackendTrace {
         cluster: cluster.to_owned(),
         weight,
@@ -120,10 +120,10 @@ impl MatchedRoute<'_, '_> {
     fn redirect(&self, redirect: &Redirect<'_>, headers: &mut Headers) -> LocalReply {
         headers.path = rewrite_path(self.entry, &headers.path);
         LocalReply {
-            status: status(redirect.code),
+            status: redirect_status(redirect.code),
             by: ResponseSource::Route,
             reason: "the rule redirects".to_owned(),
-            location: Some(location(
+            location: Some(redirect_location(
                 RedirectTarget::new(redirect.spec, self.secure),
                 headers,
             )),
@@ -147,12 +147,17 @@ impl MatchedRoute<'_, '_> {
         headers: &mut Headers,
         notes: &mut Vec<String>,
     ) -> Forwarded {
-        let mut forwarding = self.model.forwarding();
+        let mut forwarding = self.model.route_context();
         let route_host = self.model.route_host(self.host, self.secure);
-        let Routed { action, weights } = forwarding.forward(self.entry, forward, route_host);
+        let ForwardAction { action, weights } = forwarding.forward(self.entry, forward, route_host);
         let targets = forwarding.policy_targets(forward);
-        let effects = forwarding.route_policies(self.entry, forward, route_host);
-        let limits = limits::for_request(effects, &headers.method, route_host.policies, &targets);
+        let route_policies = forwarding.route_policies(self.entry, forward, route_host);
+        let limits = limits::for_request(
+            route_policies,
+            &headers.method,
+            route_host.policies,
+            &targets,
+        );
         let original = headers.clone();
         // The tags header is handled before the rule's mutations and is removed for external
         // services. With several backends, the explanation uses the first.
@@ -163,7 +168,7 @@ impl MatchedRoute<'_, '_> {
         let (remove, set) = if is_external {
             (vec![tags::HEADER.to_owned()], Vec::new())
         } else {
-            (Vec::new(), vec![self.model.tags()])
+            (Vec::new(), vec![self.model.tags_header()])
         };
         let mut request_edits = MutationLevel::from_envoy(&remove, &set).evaluate_request(headers);
         header_mutation::apply(&request_edits, headers);
@@ -184,25 +189,30 @@ impl MatchedRoute<'_, '_> {
         Forwarded {
             limits: Box::new(limits),
             backends: self.backends(&weights, &forwarding.cluster_refs, &original, headers),
-            mirror: mirror(&action, &forwarding.cluster_refs),
+            mirror: mirror_trace(&action, &forwarding.cluster_refs),
             host: headers.authority.clone(),
             path: headers.path.clone(),
             response_edits: self.response_edits(headers),
-            headers: headers.lines().map(line).collect(),
+            headers: headers.lines().map(header_line).collect(),
             request_edits,
         }
     }
 
     /// Rewrites the host and path, which happens after header mutation. With several backends, uses
     /// the first.
-    fn rewrite(&self, action: &RouteAction, first: Option<&Tags>, headers: &mut Headers) {
+    fn rewrite(
+        &self,
+        action: &RouteAction,
+        first_destination: Option<&Tags>,
+        headers: &mut Headers,
+    ) {
         let specifier = action.host_rewrite_specifier.as_ref();
         if let Some(HostRewriteSpecifier::HostRewriteLiteral(host)) = specifier {
             headers.authority.clone_from(host);
         }
         let by_backend = matches!(specifier, Some(HostRewriteSpecifier::AutoHostRewrite(_)));
-        let backend_host =
-            first.and_then(|destination| self.model.external_host(destination, by_backend));
+        let backend_host = first_destination
+            .and_then(|destination| self.model.external_host(destination, by_backend));
         if let Some(host) = backend_host {
             host.clone_into(&mut headers.authority);
         }
@@ -224,7 +234,7 @@ impl MatchedRoute<'_, '_> {
             .collect();
         let total: f64 = weights.values().map(|(weight, _)| f64::from(*weight)).sum();
         let backends = weights.iter().map(|(cluster, (weight, _))| {
-            let backend = backend(cluster, (*weight, total));
+            let backend = backend_trace(cluster, (*weight, total));
             let problem = |status: u16, reason: &str, headers: &Headers| BackendProblem {
                 status: Some(status),
                 reason: reason.to_owned(),
@@ -260,14 +270,14 @@ fn skipped_edit_note(edit: &EditTrace) -> Option<String> {
     })
 }
 
-fn line((name, value): (&str, &str)) -> HeaderLine {
+fn header_line((name, value): (&str, &str)) -> HeaderLine {
     HeaderLine {
         name: name.to_owned(),
         value: value.to_owned(),
     }
 }
 
-fn mirror(action: &RouteAction, cluster_refs: &[ClusterRef<'_>]) -> Option<MirrorTrace> {
+fn mirror_trace(action: &RouteAction, cluster_refs: &[ClusterRef<'_>]) -> Option<MirrorTrace> {
     let policy = action.request_mirror_policies.first()?;
     let cluster_ref = cluster_refs
         .iter()
@@ -289,23 +299,31 @@ fn mirror(action: &RouteAction, cluster_refs: &[ClusterRef<'_>]) -> Option<Mirro
 /// Returns the path after the entry's rewrite. The query string is preserved.
 fn rewrite_path(entry: &RouteEntry<'_>, path: &str) -> String {
     let (without_query, query) = path.split_at(path.find('?').unwrap_or(path.len()));
-    let new = match (&entry.rewrite, &entry.path) {
+    let rewritten = match (&entry.rewrite, &entry.path) {
         (None, _) => return path.to_owned(),
-        (Some(PathRewrite::Prefix(new)), PathMatch::Prefix(root)) => {
+        (Some(PathRewrite::Prefix(rewritten)), PathMatch::Prefix(root)) => {
             let suffix = without_query.get(root.len()..).unwrap_or_default();
             let suffix = if without_query == "/" { "" } else { suffix };
-            format!("{new}{suffix}")
+            format!("{rewritten}{suffix}")
         }
         // Envoy treats an empty rewrite as no rewrite.
-        (Some(PathRewrite::Prefix(new)), _) if new.is_empty() => return path.to_owned(),
-        (Some(PathRewrite::Prefix(new) | PathRewrite::Full(new)), _) => new.clone(),
+        (Some(PathRewrite::Prefix(rewritten)), _) if rewritten.is_empty() => {
+            return path.to_owned();
+        }
+        (Some(PathRewrite::Prefix(rewritten) | PathRewrite::Full(rewritten)), _) => {
+            rewritten.clone()
+        }
     };
-    let new = if new.is_empty() { "/" } else { &new };
-    format!("{new}{query}")
+    let rewritten = if rewritten.is_empty() {
+        "/"
+    } else {
+        &rewritten
+    };
+    format!("{rewritten}{query}")
 }
 
 /// Builds the Location header of a redirect. Unspecified parts come from the request.
-fn location(target: RedirectTarget<'_>, headers: &Headers) -> String {
+fn redirect_location(target: RedirectTarget<'_>, headers: &Headers) -> String {
     let (request_host, port) = host_and_port(&headers.authority);
     let host = target.host.unwrap_or(request_host);
     let port = match (target.port, port) {
@@ -316,7 +334,7 @@ fn location(target: RedirectTarget<'_>, headers: &Headers) -> String {
     format!("{}://{host}{port}{}", target.scheme, headers.path)
 }
 
-fn status(code: RedirectResponseCode) -> u16 {
+fn redirect_status(code: RedirectResponseCode) -> u16 {
     match code {
         RedirectResponseCode::MovedPermanently => 301,
         RedirectResponseCode::Found => 302,

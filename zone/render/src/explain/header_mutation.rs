@@ -60,19 +60,19 @@ impl<'a> MutationLevel<'a> {
     fn evaluate(&self, headers: &Headers) -> Vec<EditTrace> {
         let mut edits = Vec::with_capacity(self.remove.len() + self.values.len());
         let removals = self.remove.iter();
-        edits.extend(removals.map(|name| edit(EditKind::Remove, name, None)));
+        edits.extend(removals.map(|name| edit_trace(EditKind::Remove, name, None)));
         let (set, added): (Vec<_>, Vec<_>) = self
             .values
             .iter()
-            .partition(|mutation| kind(mutation.2) == EditKind::Set);
+            .partition(|mutation| edit_kind(mutation.2) == EditKind::Set);
         for (name, template, action) in set.into_iter().chain(added) {
             let value = header_value::format(template, headers);
             let kind = if value.is_empty() {
                 EditKind::Skip
             } else {
-                kind(action)
+                edit_kind(action)
             };
-            edits.push(edit(kind, name, Some(value)));
+            edits.push(edit_trace(kind, name, Some(value)));
         }
         edits
     }
@@ -90,7 +90,7 @@ pub(super) fn apply(edits: &[EditTrace], headers: &mut Headers) {
     }
 }
 
-fn kind(action: HeaderAppendAction) -> EditKind {
+fn edit_kind(action: HeaderAppendAction) -> EditKind {
     match action {
         HeaderAppendAction::OverwriteIfExistsOrAdd | HeaderAppendAction::OverwriteIfExists => {
             EditKind::Set
@@ -100,7 +100,7 @@ fn kind(action: HeaderAppendAction) -> EditKind {
     }
 }
 
-fn edit(kind: EditKind, name: &str, value: Option<String>) -> EditTrace {
+fn edit_trace(kind: EditKind, name: &str, value: Option<String>) -> EditTrace {
     EditTrace {
         kind,
         name: name.to_owned(),

@@ -56,7 +56,7 @@ impl Headers {
 
     /// Returns the values of a header in order. `host` is an alias of `:authority`.
     pub(super) fn values<'a>(&'a self, name: &str) -> Vec<&'a str> {
-        match &*lower(name) {
+        match &*to_lowercase(name) {
             ":method" => vec![&self.method],
             ":path" => vec![&self.path],
             ":scheme" => vec![self.scheme],
@@ -70,7 +70,7 @@ impl Headers {
 
     /// Adds a value. It is appended to the existing line if Envoy joins this header.
     pub(super) fn add(&mut self, name: &str, value: &str) {
-        let name = lower(name);
+        let name = to_lowercase(name);
         let existing = self
             .fields
             .iter_mut()
@@ -92,7 +92,7 @@ impl Headers {
 
     /// Removes all values of a header.
     pub(super) fn remove(&mut self, name: &str) {
-        let name = lower(name);
+        let name = to_lowercase(name);
         self.fields.retain(|(existing, _)| *existing != name);
     }
 
@@ -103,7 +103,7 @@ impl Headers {
     }
 }
 
-fn lower(name: &str) -> Cow<'_, str> {
+fn to_lowercase(name: &str) -> Cow<'_, str> {
     if name.bytes().any(|b| b.is_ascii_uppercase()) {
         Cow::Owned(name.to_ascii_lowercase())
     } else {

@@ -19,8 +19,9 @@ pub(super) fn for_request(
     backends: &[PolicyTarget<'_>],
 ) -> RequestLimits {
     let timeouts = route_policies.timeouts;
-    let connect_timeouts = backends.iter().map(|item| {
-        let timeouts = PolicySource::Listener(policies).timeouts(item.destination, item.protocol);
+    let connect_timeouts = backends.iter().map(|backend| {
+        let timeouts =
+            PolicySource::Listener(policies).timeouts(backend.destination, backend.protocol);
         (timeouts.connect.seconds, timeouts.connect.nanos)
     });
     let connect_timeouts = connect_timeouts.max();

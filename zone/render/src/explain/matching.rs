@@ -36,7 +36,7 @@ fn check_path(entry: &RouteEntry<'_>, path: &str) -> Result<(), String> {
     let (matches, reason) = match &entry.path {
         PathMatch::Exact(expected) => (path == expected, "is not"),
         PathMatch::Prefix(expected) => (has_path_prefix(path, expected), "does not match prefix"),
-        PathMatch::Regex(expected) => (regex(expected, path)?, "does not match"),
+        PathMatch::Regex(expected) => (regex_matches(expected, path)?, "does not match"),
     };
     if matches {
         return Ok(());
@@ -69,7 +69,7 @@ fn check_header(header: &Header, headers: &Headers) -> Result<(), String> {
         HeaderType::Exact => Err(format!("header {name} is not {}", header.value)),
         HeaderType::Regex => {
             for line in lines {
-                if regex(&header.value, line)? {
+                if regex_matches(&header.value, line)? {
                     return Ok(());
                 }
             }
@@ -80,12 +80,12 @@ fn check_header(header: &Header, headers: &Headers) -> Result<(), String> {
 
 fn check_query(query: &Query, path: &str) -> Result<(), String> {
     let name = &query.name;
-    let Some(value) = query::first(path, name) else {
+    let Some(value) = query::first_value(path, name) else {
         return Err(format!("query parameter {name} is absent"));
     };
     let (matches, reason) = match query.r#match() {
         QueryType::Exact => (value == query.value, "is not"),
-        QueryType::Regex => (regex(&query.value, value)?, "does not match"),
+        QueryType::Regex => (regex_matches(&query.value, value)?, "does not match"),
     };
     if matches {
         Ok(())
@@ -94,13 +94,13 @@ fn check_query(query: &Query, path: &str) -> Result<(), String> {
     }
 }
 
-fn regex(pattern: &str, text: &str) -> Result<bool, String> {
+fn regex_matches(pattern: &str, text: &str) -> Result<bool, String> {
     pattern::matches(pattern, text)
         .map_err(|reason| format!("failed to evaluate regex {pattern}: {reason}"))
 }
 
 /// Describes the match conditions of an entry.
-pub(super) fn condition(entry: &RouteEntry<'_>) -> String {
+pub(super) fn describe_conditions(entry: &RouteEntry<'_>) -> String {
     let mut parts = Vec::new();
     match &entry.path {
         _ if entry.criteria.path.is_none() => {}

@@ -17,7 +17,7 @@ use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::explain::trace::EndpointTrace;
 use crate::gateway::action::{RouteContext, RouteHost};
 use crate::gateway::entry::{self, RouteEntry};
-use crate::gateway::listener::{Group, ListenerPort};
+use crate::gateway::listener::{ListenerGroup, ListenerPort};
 use crate::gateway::plan::ChainTarget;
 use crate::gateway::virtual_hosts::{self, Host};
 use crate::gateway::{listener, precedence, route, tags};
@@ -29,7 +29,7 @@ use crate::upstream::{backend, cluster, name};
 #[derive(Debug)]
 pub(super) struct Listener<'a> {
     pub(super) name: String,
-    pub(super) number: u32,
+    pub(super) port: u32,
     pub(super) protocol: Protocol,
     /// Whether this is a cross-mesh listener, which accepts only mesh mTLS.
     pub(super) cross_mesh: bool,
@@ -125,7 +125,7 @@ impl<'a> Model<'a> {
             if !chains.is_empty() {
                 listeners.push(Listener {
                     chains,
-                    number: port.number,
+                    port: port.number,
                     name: port.name,
                     protocol: port.protocol,
                     cross_mesh: port.cross_mesh,
@@ -157,12 +157,12 @@ impl<'a> Model<'a> {
     }
 
     /// Returns a context for rendering route actions.
-    pub(super) fn forwarding(&self) -> RouteContext<'a> {
+    pub(super) fn route_context(&self) -> RouteContext<'a> {
         RouteContext::new(&self.view.group)
     }
 
     /// Returns the header that identifies the gateway to upstream services.
-    pub(super) fn tags(&self) -> HeaderValueOption {
+    pub(super) fn tags_header(&self) -> HeaderValueOption {
         tags::header(&self.view.group.tags)
     }
 
@@ -207,7 +207,7 @@ impl<'a> Model<'a> {
 
     /// Returns the errors for everything omitted from the configuration, in the parts of the model
     /// that were read.
-    pub(super) fn errors(self) -> Vec<String> {
+    pub(super) fn into_errors(self) -> Vec<String> {
         let (errors, _) = self.report.into_inner().finish();
         errors.iter().map(ToString::to_string).collect()
     }
@@ -216,7 +216,7 @@ impl<'a> Model<'a> {
 /// Returns the destination of a host group's filter chain, or `None` if the chain is not served.
 fn chain_destination<'a>(
     port: &ListenerPort<'a>,
-    group: &Group<'a>,
+    group: &ListenerGroup<'a>,
     shared: Option<&SharedResources>,
     report: &mut RenderDiagnostics,
 ) -> Option<ChainDestination<'a>> {
@@ -250,7 +250,7 @@ fn chain_destination<'a>(
 }
 
 /// Returns the destination tags of a cluster that the group's TCP routes refer to.
-fn cluster_destination<'a>(group: &Group<'a>, cluster: &str) -> Option<&'a Tags> {
+fn cluster_destination<'a>(group: &ListenerGroup<'a>, cluster: &str) -> Option<&'a Tags> {
     let backend_destinations = group.listeners.iter().flat_map(|(_, listener)| {
         let rules = listener
             .routes

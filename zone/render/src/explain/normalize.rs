@@ -55,7 +55,7 @@ pub(super) fn normalize_request(request: &GatewayRequest) -> Result<Headers, Loc
         reply.location = Some(canonical.path);
         return Err(reply);
     }
-    let upgrade = upgrade(request);
+    let upgrade = upgrade_protocol(request);
     if upgrade.is_some_and(|kind| !kind.eq_ignore_ascii_case("websocket")) {
         let reason = "upgrades other than websocket are not enabled";
         return Err(LocalReply::by_envoy(403, reason));
@@ -90,10 +90,10 @@ fn header_error(name: &str, value: &str) -> Option<&'static str> {
             "header names with underscores are rejected (headers_with_underscores_action)",
         );
     }
-    let control = |b: u8| b < b' ' && b != b'\t' || b == 0x7f;
+    let is_control = |b: u8| b < b' ' && b != b'\t' || b == 0x7f;
     value
         .bytes()
-        .any(control)
+        .any(is_control)
         .then_some("the value contains a control character")
 }
 
@@ -104,7 +104,7 @@ fn is_authority_char(b: u8) -> bool {
 
 /// Returns the requested upgrade protocol. Envoy ignores `h2c`, and the rendered configuration
 /// ignores `TLS/…`.
-fn upgrade(request: &GatewayRequest) -> Option<&str> {
+fn upgrade_protocol(request: &GatewayRequest) -> Option<&str> {
     let value = |header: &str| {
         let mut headers = request.headers.iter();
         headers.find_map(|(name, value)| name.eq_ignore_ascii_case(header).then_some(value.trim()))
@@ -119,12 +119,12 @@ fn upgrade(request: &GatewayRequest) -> Option<&str> {
 
 /// Returns whether a header is kept for route matching.
 fn is_forwarded(name: &str, value: &str, is_upgrade: bool) -> bool {
-    let is = |other: &str| name.eq_ignore_ascii_case(other);
-    if is("upgrade") || is("connection") && is_upgrade {
+    let name_is = |other: &str| name.eq_ignore_ascii_case(other);
+    if name_is("upgrade") || name_is("connection") && is_upgrade {
         return is_upgrade;
     }
-    if is("te") {
+    if name_is("te") {
         return value.trim().eq_ignore_ascii_case("trailers");
     }
-    !HOP_BY_HOP_HEADERS.into_iter().any(is)
+    !HOP_BY_HOP_HEADERS.into_iter().any(name_is)
 }

@@ -42,7 +42,7 @@ pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> Out
         request: NormalizedRequest::from_request(&query.request),
         ..OutboundExplanation::default()
     };
-    explanation.outcome = outcome(context, query, &mut explanation, &mut report);
+    explanation.outcome = evaluate_request(context, query, &mut explanation, &mut report);
     let (errors, _) = report.finish();
     let errors = errors.iter().map(ToString::to_string);
     explanation.notes.extend(errors);
@@ -50,7 +50,7 @@ pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> Out
 }
 
 /// Runs the steps in order until one determines the outcome.
-fn outcome(
+fn evaluate_request(
     context: &OutboundContext,
     query: &OutboundQuery,
     explanation: &mut OutboundExplanation,
@@ -82,7 +82,7 @@ fn outcome(
     let configured = configured.into_iter().find(|item| {
         item.port == u32::from(port) && item.address.parse::<IpAddr>().is_ok_and(|ip| ip == address)
     });
-    let text = address.to_string();
+    let address_text = address.to_string();
     let entries = view.outbound.iter();
     let mut entries = entries.flat_map(|client| client.hostnames.values());
     let v4 = match address {
@@ -93,11 +93,11 @@ fn outcome(
     let tags = by_address.and_then(|item| Some(item.target(port)?.tags()));
     let vip_outbound = tags
         .as_ref()
-        .map(|tags| ServedOutbound::for_vip(&text, port, tags));
+        .map(|tags| ServedOutbound::for_vip(&address_text, port, tags));
     let Some(outbound) = configured.or(vip_outbound) else {
-        return no_listener(view, redirected, hostname, (address, port));
+        return no_listener_outcome(view, redirected, hostname, (address, port));
     };
-    explanation.listener = Some(outbound.listener());
+    explanation.listener = Some(outbound.listener_name());
     route_outcome(view, outbound, query, explanation, report)
 }
 
@@ -139,9 +139,9 @@ fn unresolved_outcome(
         Some(unresolved) => unresolved.to_string(),
         None => format!("mesh {} has no such hostname", view.mesh.name),
     };
-    let refused =
+    let is_blocked =
         context.unresolved.is_some() || redirected && !passthrough::is_enabled(&view.mesh);
-    if refused {
+    if is_blocked {
         return OutboundOutcome::Refused { reason };
     }
     OutboundOutcome::Passthrough {
@@ -163,7 +163,7 @@ fn outbound_port_notes(view: &SidecarView) -> impl Iterator<Item = String> {
 }
 
 /// Returns the outcome for an address and port that match no listener of the sidecar.
-fn no_listener(
+fn no_listener_outcome(
     view: &SidecarView,
     redirected: bool,
     hostname: Option<&VipOutbound>,
@@ -208,7 +208,7 @@ fn route_outcome(
     let Some(client) = OutboundParams::new(view, &tag_sets, (None, &features), &dataplane) else {
         return refused("the proxy has no outbounds");
     };
-    let Some(target) = client.target(outbound, report) else {
+    let Some(target) = client.resolve_target(outbound, report) else {
         return refused("the matching TrafficRoute has no usable destination");
     };
     let protocol = client.protocol(&target);
@@ -233,7 +233,7 @@ fn route_outcome(
         .map(|share| f64::from(share.weight))
         .sum();
     let backends = destinations.iter().map(|share| {
-        let trace = action::backend(&share.cluster, (share.weight, total));
+        let trace = action::backend_trace(&share.cluster, (share.weight, total));
         trace_endpoints(view, &client, share, trace, protocol.is_http(), report)
     });
     OutboundOutcome::Sent {
@@ -298,17 +298,17 @@ fn trace_endpoints(
 /// it.
 fn denial_reason(view: &SidecarView, endpoints: &[ClusterEndpoint<'_>]) -> Option<String> {
     view.mesh.mtls()?;
-    let own_tags = view.proxy.tag_sets();
+    let client_tags = view.proxy.tag_sets();
     let denial = |tags: &CompactMap| {
         let permission = policy::for_inbound(view.policies::<TrafficPermission>(), tags);
         match permission {
             None => {
                 Some("denied because no TrafficPermission applies to the destination".to_owned())
             }
-            Some(item) if policy::has_source(item, &own_tags) => None,
-            Some(item) => Some(format!(
+            Some(permission) if policy::has_source(permission, &client_tags) => None,
+            Some(permission) => Some(format!(
                 "denied by {}, which applies to the destination and does not list this proxy as a source",
-                item.key
+                permission.key
             )),
         }
     };

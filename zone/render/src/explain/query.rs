@@ -3,7 +3,7 @@
 
 /// Returns the value of the parameter's first occurrence. A parameter without `=` has an empty
 /// value.
-pub(super) fn first<'a>(path: &'a str, name: &str) -> Option<&'a str> {
+pub(super) fn first_value<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     let (_, query) = path.split_once('?')?;
     query
         .split('&')
@@ -14,7 +14,7 @@ pub(super) fn first<'a>(path: &'a str, name: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use super::first;
+    use super::first_value;
 
     #[test]
     fn first_value_is_returned_undecoded() {
@@ -28,7 +28,7 @@ mod tests {
             ("/?%61=1", None),
             ("/a", None),
         ] {
-            assert_eq!(first(path, "a"), value, "{path}");
+            assert_eq!(first_value(path, "a"), value, "{path}");
         }
     }
 }

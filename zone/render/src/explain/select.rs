@@ -17,7 +17,7 @@ use crate::gateway::virtual_hosts::Host;
 /// The trace of a selection step and the selected item.
 pub(super) struct Selected<'m, T> {
     pub(super) step: TraceStep,
-    pub(super) found: Option<&'m T>,
+    pub(super) value: Option<&'m T>,
 }
 
 /// Selects the listener by port. If the request has no port, uses the scheme's default port or else
@@ -26,11 +26,7 @@ pub(super) fn listener<'m, 'a>(
     request: &GatewayRequest,
     listeners: &'m [Listener<'a>],
 ) -> Selected<'m, Listener<'a>> {
-    let on_port = |number: u32| {
-        listeners
-            .iter()
-            .find(|candidate| candidate.number == number)
-    };
+    let on_port = |number: u32| listeners.iter().find(|candidate| candidate.port == number);
     let default = u32::from(default_port(request.tls));
     let (found, reason) = match request.port {
         Some(port) => (
@@ -57,11 +53,11 @@ pub(super) fn listener<'m, 'a>(
     };
     let others = listeners
         .iter()
-        .filter(|candidate| found.is_none_or(|found| found.number != candidate.number))
+        .filter(|candidate| found.is_none_or(|found| found.port != candidate.port))
         .map(|candidate| {
             choice(
                 &candidate.name,
-                format!("listens on port {}", candidate.number),
+                format!("listens on port {}", candidate.port),
             )
         });
     Selected {
@@ -69,7 +65,7 @@ pub(super) fn listener<'m, 'a>(
             chosen: found.map(|candidate| choice(&candidate.name, reason)),
             others: others.collect(),
         },
-        found,
+        value: found,
     }
 }
 
@@ -194,7 +190,7 @@ fn select_by_domain<'m, T>(
             others: others.collect(),
             chosen,
         },
-        found: best,
+        value: best,
     }
 }
 
@@ -222,7 +218,7 @@ pub(super) fn route<'m, 'a>(
             (Ok(()), Some(winner)) => {
                 format!(
                     "also matches, but has lower precedence: {}",
-                    precedence::key(entry).explain_order(&precedence::key(winner))
+                    precedence::sort_key(entry).explain_order(&precedence::sort_key(winner))
                 )
             }
             (Err(reason), _) => reason,
@@ -244,7 +240,7 @@ fn route_choice(entry: &RouteEntry<'_>, reason: String) -> RouteChoice {
         route: entry.origin.route.key.to_string(),
         rule: entry.origin.rule,
         r#match: entry.origin.r#match,
-        condition: matching::condition(entry),
+        condition: matching::describe_conditions(entry),
         reason,
     }
 }

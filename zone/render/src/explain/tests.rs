@@ -255,7 +255,7 @@ fn url_is_parsed_like_typical_client() {
         (Some(8080), "[::1]:8080", None)
     );
     assert_eq!(request("https://127.0.0.1/").server_name, None);
-    for bad in [
+    for invalid_url in [
         "a.com",
         "ftp://a.com",
         "http://",
@@ -264,6 +264,6 @@ fn url_is_parsed_like_typical_client() {
         "http://u@a.com/",
         "http://a.com/ b",
     ] {
-        assert!(GatewayRequest::get(bad).is_err(), "{bad}");
+        assert!(GatewayRequest::get(invalid_url).is_err(), "{invalid_url}");
     }
 }

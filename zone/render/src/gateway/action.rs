@@ -43,7 +43,7 @@ pub(crate) struct RouteHost<'a> {
 
 /// The rendered forwarding action of a route entry.
 #[derive(Debug)]
-pub(crate) struct EncodedRouteAction {
+pub(crate) struct ForwardAction {
     pub(crate) action: RouteAction,
     /// Maps each cluster name to its weight and whether the cluster is outside the mesh.
     pub(crate) weights: BTreeMap<Arc<str>, (u32, bool)>,
@@ -69,12 +69,12 @@ pub(crate) struct ClusterRef<'a> {
     /// Name of the referenced cluster.
     pub(crate) cluster: Arc<str>,
     pub(crate) destination: &'a Tags,
-    pub(crate) site: ClusterRefSite,
+    pub(crate) position: ClusterRefPosition,
 }
 
 /// The position of a destination in a MeshGatewayRoute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ClusterRefSite {
+pub(crate) enum ClusterRefPosition {
     /// Rule index and backend index.
     Backend(usize, usize),
     /// Rule index and filter index.
@@ -83,7 +83,7 @@ pub(crate) enum ClusterRefSite {
     Tcp(usize, usize),
 }
 
-impl ClusterRefSite {
+impl ClusterRefPosition {
     /// Reports that this destination has no endpoints. `location` identifies the route
     /// configuration and the route.
     pub(crate) fn report_no_endpoints(
@@ -175,7 +175,7 @@ impl<'a> RouteContext<'a> {
         entry: &RouteEntry<'a>,
         forward: &Forward<'a>,
         route_host: RouteHost<'_>,
-    ) -> EncodedRouteAction {
+    ) -> ForwardAction {
         let rule = entry.origin.rule;
         // Backends that resolve to the same cluster are merged and their weights are summed
         // (choices §1).
@@ -185,10 +185,10 @@ impl<'a> RouteContext<'a> {
                 None => (Arc::from(UNRESOLVED), false),
                 Some(destination) => {
                     let kind = backend::destination_info(&self.view.upstreams, destination).kind;
-                    let cluster = self.cluster(
+                    let cluster = self.reference_cluster(
                         destination,
                         route_host.tags,
-                        ClusterRefSite::Backend(rule, n),
+                        ClusterRefPosition::Backend(rule, n),
                     );
                     (cluster, kind == UpstreamKind::External)
                 }
@@ -221,14 +221,14 @@ impl<'a> RouteContext<'a> {
                     value: true,
                 })),
             },
-            cluster_specifier: Some(specifier(&weights)),
+            cluster_specifier: Some(cluster_specifier(&weights)),
             ..RouteAction::default()
         };
         if let Some(mirror) = &forward.mirror {
-            let cluster = self.cluster(
+            let cluster = self.reference_cluster(
                 mirror.destination,
                 route_host.tags,
-                ClusterRefSite::Mirror(rule, mirror.index),
+                ClusterRefPosition::Mirror(rule, mirror.index),
             );
             action.request_mirror_policies.push(RequestMirrorPolicy {
                 cluster: cluster.to_string(),
@@ -242,11 +242,11 @@ impl<'a> RouteContext<'a> {
                 ..RequestMirrorPolicy::default()
             });
         }
-        EncodedRouteAction { action, weights }
+        ForwardAction { action, weights }
     }
 
     /// Removes the gateway's tags header from requests that leave the mesh.
-    pub(crate) fn strip_tags_header(&self, forwarded: &EncodedRouteAction, route: &mut Route) {
+    pub(crate) fn strip_tags_header(&self, forwarded: &ForwardAction, route: &mut Route) {
         let external = forwarded.weights.iter().filter(|(_, share)| share.1);
         let external: Vec<&str> = external.map(|(cluster, _)| &**cluster).collect();
         if external.is_empty() {
@@ -281,7 +281,12 @@ impl<'a> RouteContext<'a> {
     }
 
     /// Returns the cluster name of a destination and records the reference.
-    fn cluster(&mut self, destination: &'a Tags, host: &Tags, site: ClusterRefSite) -> Arc<str> {
+    fn reference_cluster(
+        &mut self,
+        destination: &'a Tags,
+        host: &Tags,
+        position: ClusterRefPosition,
+    ) -> Arc<str> {
         let service = match name::service(destination) {
             Some(service) if service != UNRESOLVED => service,
             _ => return Arc::from(UNRESOLVED),
@@ -290,20 +295,20 @@ impl<'a> RouteContext<'a> {
         self.cluster_refs.push(ClusterRef {
             cluster: cluster.clone(),
             destination,
-            site,
+            position,
         });
         cluster
     }
 }
 
 /// Returns a single cluster if there is only one, and weighted clusters otherwise.
-fn specifier(weights: &BTreeMap<Arc<str>, (u32, bool)>) -> ClusterSpecifier {
+fn cluster_specifier(weights: &BTreeMap<Arc<str>, (u32, bool)>) -> ClusterSpecifier {
     if let Some((only, _)) = weights.first_key_value().filter(|_| weights.len() == 1) {
         return ClusterSpecifier::Cluster(only.to_string());
     }
     let clusters = weights.iter().map(|(name, (weight, _))| ClusterWeight {
         name: name.to_string(),
-        weight: wire::number(*weight),
+        weight: wire::uint32(*weight),
         ..ClusterWeight::default()
     });
     ClusterSpecifier::WeightedClusters(WeightedCluster {

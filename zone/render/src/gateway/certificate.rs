@@ -27,13 +27,13 @@ pub(crate) struct Certificate {
 /// Caches parsed certificates so that each is parsed only once.
 #[derive(Debug, Default)]
 pub(crate) struct CertificateCache {
-    entries: BTreeMap<Origin, CachedCertificate>,
+    entries: BTreeMap<CacheKey, CachedCertificate>,
 }
 
 /// Cache key: a Secret name, or a listener group and the index of an inline certificate. The flag
 /// marks the last known good version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Origin {
+enum CacheKey {
     Secret(String, bool),
     Inline(String, usize, bool),
 }
@@ -90,8 +90,8 @@ impl CertificateCache {
                 last_known_good::parse_first_valid(versions.into_iter().flatten(), |source| {
                     let is_previous =
                         previous.is_some_and(|previous| std::ptr::eq(previous, source));
-                    let origin = Origin::Inline(group.to_owned(), position, is_previous);
-                    self.read_inline(origin, hostname, source)
+                    let key = CacheKey::Inline(group.to_owned(), position, is_previous);
+                    self.read_inline(key, hostname, source)
                 })
             }
             Some(Type::File(path)) => fail(format!(
@@ -103,7 +103,7 @@ impl CertificateCache {
 
     fn read_inline(
         &mut self,
-        origin: Origin,
+        key: CacheKey,
         hostname: &str,
         source: &DataSource,
     ) -> Result<Certificate, String> {
@@ -115,23 +115,23 @@ impl CertificateCache {
             }
             _ => return Err("data source is not inline".to_owned()),
         };
-        self.parse_cached(origin, &Bytes::copy_from_slice(text), source)
+        self.parse_cached(key, &Bytes::copy_from_slice(text), source)
     }
 
     fn read_secret(&mut self, name: &str, data: &SecretData) -> CheckedCertificate {
         last_known_good::parse_secret(data, |text| {
-            let origin = Origin::Secret(name.to_owned(), text != data.bytes());
-            self.parse_cached(origin, text, CertificateSource::Secret(name))
+            let key = CacheKey::Secret(name.to_owned(), text != data.bytes());
+            self.parse_cached(key, text, CertificateSource::Secret(name))
         })
     }
 
     fn parse_cached(
         &mut self,
-        origin: Origin,
+        key: CacheKey,
         text: &Bytes,
         source: CertificateSource<'_>,
     ) -> Result<Certificate, String> {
-        if let Some(cached) = self.entries.get_mut(&origin)
+        if let Some(cached) = self.entries.get_mut(&key)
             && cached.data.bytes() == text
         {
             cached.used = true;
@@ -152,7 +152,7 @@ impl CertificateCache {
             parsed: parsed.clone(),
             used: true,
         };
-        self.entries.insert(origin, cached);
+        self.entries.insert(key, cached);
         parsed
     }
 }

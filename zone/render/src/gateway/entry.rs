@@ -107,7 +107,7 @@ pub(crate) fn is_valid(route: &IndexedRoute) -> bool {
         xds_name: "",
         resource: &route.key,
     };
-    entries(route, location, &mut report);
+    parse_entries(route, location, &mut report);
     report.is_clean()
 }
 
@@ -118,18 +118,18 @@ pub(crate) fn served_entries<'a>(
     location: DiagnosticLocation<'_>,
     report: &mut RenderDiagnostics,
 ) -> Vec<RouteEntry<'a>> {
-    let latest = entries(route, location, report);
+    let latest = parse_entries(route, location, report);
     let Some(last_good) = &route.last_known_good else {
         return latest;
     };
     let reason = "the last known good version is still being served";
     report.error(location, "conf.http", reason);
-    entries(last_good, location, &mut RenderDiagnostics::default())
+    parse_entries(last_good, location, &mut RenderDiagnostics::default())
 }
 
 /// Returns the entries of one version of an HTTP route, ordered by rule and match. Invalid rules
 /// and matches are reported and skipped.
-fn entries<'a>(
+fn parse_entries<'a>(
     route: &'a IndexedRoute,
     location: DiagnosticLocation<'_>,
     report: &mut RenderDiagnostics,
@@ -172,7 +172,7 @@ fn entries<'a>(
                 rule: i,
                 r#match: j,
             };
-            entries.push(entry(criteria, &rule, rewrite, origin));
+            entries.push(build_entry(criteria, &rule, rewrite, origin));
         }
     }
     entries
@@ -365,7 +365,7 @@ fn validate_match(criteria: &Match) -> Result<(), FieldError> {
 ///
 /// A match without a path is treated as the prefix `/`, so its other conditions determine its
 /// precedence.
-fn entry<'a>(
+fn build_entry<'a>(
     criteria: &'a Match,
     rule: &Rc<EntryRule<'a>>,
     rewrite: Option<&RewriteSpec>,

@@ -131,8 +131,8 @@ fn parse_header_filter(
                 add_error("name", reason);
             } else {
                 let edit = HeaderEdit {
-                    name: canonical(&header.name),
-                    value: format::value(&header.value),
+                    name: canonical_header_name(&header.name),
+                    value: format::escape_value(&header.value),
                     action,
                 };
                 if is_set {
@@ -210,20 +210,20 @@ pub(crate) fn validate_text(value: &str) -> Result<(), String> {
 
 /// Converts a header name to canonical MIME case. A name with an invalid character is returned
 /// unchanged.
-fn canonical(name: &str) -> String {
-    let valid = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
-    if !name.bytes().all(valid) {
+fn canonical_header_name(name: &str) -> String {
+    let is_token_char = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+    if !name.bytes().all(is_token_char) {
         return name.to_owned();
     }
-    let mut start = true;
+    let mut at_word_start = true;
     name.chars()
         .map(|c| {
-            let cased = if start {
+            let cased = if at_word_start {
                 c.to_ascii_uppercase()
             } else {
                 c.to_ascii_lowercase()
             };
-            start = c == '-';
+            at_word_start = c == '-';
             cased
         })
         .collect()
@@ -231,12 +231,12 @@ fn canonical(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::canonical;
+    use super::canonical_header_name;
 
     #[test]
     fn canonical_capitalizes_valid_names_and_keeps_invalid_ones() {
-        assert_eq!(canonical("set-header-one"), "Set-Header-One");
-        assert_eq!(canonical("X-KUMA"), "X-Kuma");
-        assert_eq!(canonical("a b"), "a b");
+        assert_eq!(canonical_header_name("set-header-one"), "Set-Header-One");
+        assert_eq!(canonical_header_name("X-KUMA"), "X-Kuma");
+        assert_eq!(canonical_header_name("a b"), "a b");
     }
 }

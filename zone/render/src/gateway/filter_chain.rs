@@ -57,7 +57,7 @@ pub(crate) enum DownstreamKind {
     /// Any client, including browsers.
     Any,
     /// Only other Envoy proxies.
-    Envoys,
+    EnvoyOnly,
 }
 
 /// Maximum time from the first byte of a request to the end of its headers. On a poor network, one
@@ -127,7 +127,7 @@ pub(crate) fn tcp(target: &TcpTarget, context: ChainContext<'_>) -> Filter {
         max_connect_attempts: target
             .connections
             .max_connect_attempts
-            .and_then(wire::number),
+            .and_then(wire::uint32),
         idle_timeout: Some(target.connections.idle_timeout),
         access_log: log.into_iter().collect(),
         ..TcpProxy::default()
@@ -191,13 +191,13 @@ fn connection_manager(
             ..HttpProtocolOptions::default()
         }),
         http2_protocol_options: Some(Http2ProtocolOptions {
-            max_concurrent_streams: wire::number(100),
-            initial_stream_window_size: wire::number(STREAM_WINDOW),
-            initial_connection_window_size: wire::number(CONNECTION_WINDOW),
+            max_concurrent_streams: wire::uint32(100),
+            initial_stream_window_size: wire::uint32(STREAM_WINDOW),
+            initial_connection_window_size: wire::uint32(CONNECTION_WINDOW),
             // Advertises WebSockets over HTTP/2. Browsers then omit `Sec-WebSocket-Key`, as RFC
             // 8441 specifies, and HTTP/1.1 services reject the upgrade (envoyproxy/envoy#8547).
             // Envoy clients do send the key.
-            allow_connect: downstream == DownstreamKind::Envoys,
+            allow_connect: downstream == DownstreamKind::EnvoyOnly,
             ..Http2ProtocolOptions::default()
         }),
         internal_address_config: Some(internal_addresses(context.has_v6)),
@@ -226,7 +226,7 @@ fn internal_addresses(has_v6: bool) -> InternalAddressConfig {
         .chain(v6)
         .map(|(prefix, length)| CidrRange {
             address_prefix: (*prefix).to_owned(),
-            prefix_len: wire::number(*length),
+            prefix_len: wire::uint32(*length),
         });
     InternalAddressConfig {
         cidr_ranges: ranges.collect(),

@@ -25,7 +25,7 @@ pub(crate) struct ListenerPort<'a> {
     /// Maximum number of connections, or 0 for no listener-specific limit.
     pub(crate) connection_limit: u32,
     /// Listener groups in filter chain order.
-    pub(crate) groups: Vec<Group<'a>>,
+    pub(crate) groups: Vec<ListenerGroup<'a>>,
 }
 
 /// Listeners of a port that share one filter chain and one route configuration, because the
@@ -33,7 +33,7 @@ pub(crate) struct ListenerPort<'a> {
 ///
 /// An HTTP or TCP port has a single group. An HTTPS or TLS port has one group per hostname.
 #[derive(Debug)]
-pub(crate) struct Group<'a> {
+pub(crate) struct ListenerGroup<'a> {
     /// `*`, or the hostname of the group's only listener.
     pub(crate) hostname: String,
     /// Name of the route configuration. For TCP and TLS it only identifies the group.
@@ -71,7 +71,7 @@ pub(crate) fn ports<'a>(
     }
     let ports = by_port
         .into_iter()
-        .filter_map(|(number, listeners)| port(view, gateway, number, &listeners, report));
+        .filter_map(|(number, listeners)| build_port(view, gateway, number, &listeners, report));
     ports.collect()
 }
 
@@ -80,7 +80,7 @@ fn uses_sni(protocol: Protocol) -> bool {
     matches!(protocol, Protocol::Https | Protocol::Tls)
 }
 
-fn port<'a>(
+fn build_port<'a>(
     view: &GatewayGroupView,
     gateway: &Gateway,
     number: u32,
@@ -133,18 +133,18 @@ fn port<'a>(
         protocol,
         cross_mesh: first.spec.cross_mesh,
         connection_limit,
-        groups: groups(&name, protocol, listeners),
+        groups: group_listeners(&name, protocol, listeners),
         name,
     })
 }
 
-fn groups<'a>(
+fn group_listeners<'a>(
     port: &str,
     protocol: Protocol,
     mut listeners: Vec<(String, &'a ListenerView)>,
-) -> Vec<Group<'a>> {
+) -> Vec<ListenerGroup<'a>> {
     if !uses_sni(protocol) {
-        return vec![Group {
+        return vec![ListenerGroup {
             hostname: name::ANY_HOST.to_owned(),
             routes: format!("{port}:*"),
             listeners,
@@ -152,11 +152,13 @@ fn groups<'a>(
     }
     listeners
         .sort_by(|(left, _), (right, _)| name::specificity(left).cmp(&name::specificity(right)));
-    let groups = listeners.into_iter().map(|(hostname, listener)| Group {
-        routes: format!("{port}:{hostname}"),
-        listeners: vec![(hostname.clone(), listener)],
-        hostname,
-    });
+    let groups = listeners
+        .into_iter()
+        .map(|(hostname, listener)| ListenerGroup {
+            routes: format!("{port}:{hostname}"),
+            listeners: vec![(hostname.clone(), listener)],
+            hostname,
+        });
     groups.collect()
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct GatewayPlan {
     pub(crate) trace: Option<Arc<TracingBackend>>,
     pub(crate) ports: Vec<PortPlan>,
     /// Connection limits by listener name, including listeners that are not served.
-    pub(crate) limits: Vec<(String, u32)>,
+    pub(crate) connection_limits: Vec<(String, u32)>,
 }
 
 /// The plan of one Envoy listener.
@@ -169,7 +169,7 @@ impl GatewayPlan {
         }
         let ports = self.ports.iter();
         ports
-            .filter_map(|port| self.listener(port, owner, report))
+            .filter_map(|port| self.build_listener(port, owner, report))
             .collect()
     }
 
@@ -192,7 +192,7 @@ impl GatewayPlan {
         }
     }
 
-    fn listener(
+    fn build_listener(
         &self,
         port: &PortPlan,
         owner: ListenerOwner<'_>,
@@ -218,13 +218,13 @@ impl GatewayPlan {
             address: Some(wire::address(&proxy.address, port.number)),
             additional_addresses: owner.additional_addresses(port.number),
             traffic_direction: TrafficDirection::Inbound as i32,
-            per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
+            per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
             enable_reuse_port: Some(BoolValue { value: true }),
             listener_filters: port.listener_filter().into_iter().collect(),
             filter_chains: port
                 .chains
                 .iter()
-                .map(|chain| self.chain(chain, chain_context))
+                .map(|chain| self.build_chain(chain, chain_context))
                 .collect(),
             ..Listener::default()
         };
@@ -234,12 +234,21 @@ impl GatewayPlan {
                 ChainTarget::Routes(name) => Some(Arc::from(name.as_str())),
                 ChainTarget::Clusters(_) => None,
             }));
-        xds_resource =
-            xds_resource.with_clusters(port.chains.iter().flat_map(|chain| self.clusters(chain)));
-        Some(xds_resource.with_secrets(port.chains.iter().flat_map(|chain| self.secrets(chain))))
+        xds_resource = xds_resource.with_clusters(
+            port.chains
+                .iter()
+                .flat_map(|chain| self.chain_clusters(chain)),
+        );
+        Some(
+            xds_resource.with_secrets(
+                port.chains
+                    .iter()
+                    .flat_map(|chain| self.chain_secrets(chain)),
+            ),
+        )
     }
 
-    fn chain(&self, chain: &Chain, chain_context: ChainContext<'_>) -> FilterChain {
+    fn build_chain(&self, chain: &Chain, chain_context: ChainContext<'_>) -> FilterChain {
         let server_names: Vec<String> = Some(&chain.hostname)
             .filter(|hostname| *hostname != name::ANY_HOST)
             .cloned()
@@ -273,7 +282,7 @@ impl GatewayPlan {
         let filter = match &chain.target {
             ChainTarget::Routes(routes) => {
                 let downstream = if chain.transport == ChainTransport::CrossMesh {
-                    DownstreamKind::Envoys
+                    DownstreamKind::EnvoyOnly
                 } else {
                     DownstreamKind::Any
                 };
@@ -294,7 +303,7 @@ impl GatewayPlan {
 
     /// Returns the clusters that the chain references directly: TCP upstreams or the tracing
     /// collector.
-    fn clusters(&self, chain: &Chain) -> Vec<Arc<str>> {
+    fn chain_clusters(&self, chain: &Chain) -> Vec<Arc<str>> {
         match (&chain.target, &self.trace) {
             (ChainTarget::Clusters(target), _) => {
                 let weights = target.weights.iter();
@@ -311,7 +320,7 @@ impl GatewayPlan {
         }
     }
 
-    fn secrets(&self, chain: &Chain) -> Vec<Arc<str>> {
+    fn chain_secrets(&self, chain: &Chain) -> Vec<Arc<str>> {
         match &chain.transport {
             ChainTransport::Plain | ChainTransport::Passthrough => Vec::new(),
             ChainTransport::Terminate(certificates) => {

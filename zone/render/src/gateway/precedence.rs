@@ -56,11 +56,11 @@ impl SortKey {
 
 /// Compares two entries of one virtual host by precedence.
 pub(crate) fn compare(left: &RouteEntry<'_>, right: &RouteEntry<'_>) -> Ordering {
-    key(left).cmp(&key(right))
+    sort_key(left).cmp(&sort_key(right))
 }
 
 /// Returns the sort key of an entry.
-pub(crate) fn key(entry: &RouteEntry<'_>) -> SortKey {
+pub(crate) fn sort_key(entry: &RouteEntry<'_>) -> SortKey {
     let origin = &entry.origin;
     SortKey {
         rank: MatchRank::new(entry.criteria),

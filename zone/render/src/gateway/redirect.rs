@@ -127,13 +127,13 @@ impl<'a> RedirectTarget<'a> {
     pub(crate) fn location_header(self) -> Option<HeaderValueOption> {
         let (host, port) = match (self.host, self.port) {
             (None, RedirectPort::SchemeDefault) => (REQUEST_HOST.to_owned(), ""),
-            (Some(host), RedirectPort::FromRequest) => (format::literal(host), REQUEST_PORT),
+            (Some(host), RedirectPort::FromRequest) => (format::escape_literal(host), REQUEST_PORT),
             _ => return None,
         };
         let scheme = if self.same_scheme {
             "%REQ(:SCHEME)%".to_owned()
         } else {
-            format::literal(self.scheme)
+            format::escape_literal(self.scheme)
         };
         let value = format!("{scheme}://{host}{port}%REQ(:PATH)%");
         let action = HeaderAppendAction::OverwriteIfExistsOrAdd;

@@ -97,7 +97,7 @@ pub(crate) fn write<'a>(
     context: &mut RouteContext<'a>,
     virtual_host: &mut Vec<u8>,
 ) {
-    let mut route = route(entry, route_host, context);
+    let mut route = build_route(entry, route_host, context);
     let mut filters = Vec::new();
     if let RuleAction::Forward(forward) = &entry.rule.action {
         let policies = context.route_policies(entry, forward, route_host);
@@ -107,7 +107,7 @@ pub(crate) fn write<'a>(
         }
         let configs = policies.filters.iter();
         let configs = configs.map(|(name, any)| (*name, any.encode_to_vec()));
-        filters = wire::map(TYPED_PER_FILTER_CONFIG, configs);
+        filters = wire::encode_map(TYPED_PER_FILTER_CONFIG, configs);
         route.metadata = policies.rate_limit_name.as_deref().map(rate_limit_metadata);
     }
     for (path, rewrite) in route_match::paths(entry) {
@@ -132,7 +132,7 @@ fn rate_limit_metadata(policy: &str) -> Metadata {
         kind: Some(Kind::StringValue(policy.to_owned())),
     };
     let policy = Struct {
-        fields: [(rate_limit::POLICY.to_owned(), name)].into(),
+        fields: [(rate_limit::POLICY_KEY.to_owned(), name)].into(),
     };
     Metadata {
         filter_metadata: [(rate_limit::FILTER.to_owned(), policy)].into(),
@@ -175,7 +175,7 @@ fn write_direct_response(status: u32, body: Option<DataSource>, virtual_host: &m
 }
 
 /// Builds the route of an entry, without its match and path rewrite.
-fn route<'a>(
+fn build_route<'a>(
     entry: &RouteEntry<'a>,
     route_host: RouteHost<'_>,
     context: &mut RouteContext<'a>,

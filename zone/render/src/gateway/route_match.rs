@@ -30,14 +30,16 @@ pub(crate) fn paths(entry: &RouteEntry<'_>) -> Vec<(PathSpecifier, Option<PathRe
     let exact = PathSpecifier::Path(if root.is_empty() { "/" } else { root }.to_owned());
     let replaced = |path: &str| Some(PathRewrite::Prefix(path.to_owned()));
     match &rewrite {
-        Some(PathRewrite::Prefix(new)) if root.is_empty() && new.is_empty() => vec![(below, None)],
-        Some(PathRewrite::Prefix(new)) if new.is_empty() => {
+        Some(PathRewrite::Prefix(replacement)) if root.is_empty() && replacement.is_empty() => {
+            vec![(below, None)]
+        }
+        Some(PathRewrite::Prefix(replacement)) if replacement.is_empty() => {
             vec![(exact, replaced("/")), (below, replaced("/"))]
         }
-        Some(PathRewrite::Prefix(new)) if root.is_empty() => {
+        Some(PathRewrite::Prefix(replacement)) if root.is_empty() => {
             vec![
-                (exact, replaced(new)),
-                (below, replaced(&format!("{new}/"))),
+                (exact, replaced(replacement)),
+                (below, replaced(&format!("{replacement}/"))),
             ]
         }
         _ if root.is_empty() => vec![(below, rewrite)],
@@ -52,20 +54,23 @@ pub(crate) fn paths(entry: &RouteEntry<'_>) -> Vec<(PathSpecifier, Option<PathRe
 pub(crate) fn route_match(entry: &RouteEntry<'_>, path: PathSpecifier) -> RouteMatch {
     RouteMatch {
         path_specifier: Some(path),
-        headers: headers(entry),
-        query_parameters: queries(entry),
+        headers: header_matchers(entry),
+        query_parameters: query_matchers(entry),
         ..RouteMatch::default()
     }
 }
 
 /// Returns the header matchers in this order: method, exact, regex, present, absent. Each group
 /// keeps its document order.
-fn headers(entry: &RouteEntry<'_>) -> Vec<HeaderMatcher> {
+fn header_matchers(entry: &RouteEntry<'_>) -> Vec<HeaderMatcher> {
     let mut matchers = Vec::with_capacity(entry.criteria.headers.len() + 1);
     let method = entry.criteria.method();
     if method != HttpMethod::None {
         let name = method.as_str_name().to_owned();
-        matchers.push(matcher(":method", string(MatchPattern::Exact(name))));
+        matchers.push(header_matcher(
+            ":method",
+            string_match(MatchPattern::Exact(name)),
+        ));
     }
     for group in [
         HeaderType::Exact,
@@ -78,21 +83,22 @@ fn headers(entry: &RouteEntry<'_>) -> Vec<HeaderMatcher> {
             .headers
             .iter()
             .filter(|header| header.r#match() == group);
-        matchers.extend(headers.map(|header| matcher(&header.name, specifier(header))));
+        matchers
+            .extend(headers.map(|header| header_matcher(&header.name, header_specifier(header))));
     }
     matchers
 }
 
-fn specifier(header: &Header) -> HeaderMatchSpecifier {
+fn header_specifier(header: &Header) -> HeaderMatchSpecifier {
     match header.r#match() {
-        HeaderType::Exact => string(MatchPattern::Exact(header.value.clone())),
-        HeaderType::Regex => string(MatchPattern::SafeRegex(regex(&header.value))),
+        HeaderType::Exact => string_match(MatchPattern::Exact(header.value.clone())),
+        HeaderType::Regex => string_match(MatchPattern::SafeRegex(regex(&header.value))),
         HeaderType::Present => HeaderMatchSpecifier::PresentMatch(true),
         HeaderType::Absent => HeaderMatchSpecifier::PresentMatch(false),
     }
 }
 
-fn matcher(name: &str, specifier: HeaderMatchSpecifier) -> HeaderMatcher {
+fn header_matcher(name: &str, specifier: HeaderMatchSpecifier) -> HeaderMatcher {
     HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(specifier),
@@ -100,7 +106,7 @@ fn matcher(name: &str, specifier: HeaderMatchSpecifier) -> HeaderMatcher {
     }
 }
 
-fn string(pattern: MatchPattern) -> HeaderMatchSpecifier {
+fn string_match(pattern: MatchPattern) -> HeaderMatchSpecifier {
     HeaderMatchSpecifier::StringMatch(StringMatcher {
         match_pattern: Some(pattern),
         ..StringMatcher::default()
@@ -108,7 +114,7 @@ fn string(pattern: MatchPattern) -> HeaderMatchSpecifier {
 }
 
 /// Returns the query matchers, exact before regex. Each group keeps its document order.
-fn queries(entry: &RouteEntry<'_>) -> Vec<QueryParameterMatcher> {
+fn query_matchers(entry: &RouteEntry<'_>) -> Vec<QueryParameterMatcher> {
     let mut matchers = Vec::with_capacity(entry.criteria.query_parameters.len());
     for group in [QueryType::Exact, QueryType::Regex] {
         let queries = entry

@@ -19,7 +19,7 @@ pub(crate) const HEADER: &str = "x-kuma-tags";
 
 /// Returns the header with the gateway's tags.
 pub(crate) fn header(tags: &Tags) -> HeaderValueOption {
-    header_with_value(&format::literal(&serialize(tags)))
+    header_with_value(&format::escape_literal(&serialize(tags)))
 }
 
 /// Returns the header for a rule that has both mesh backends and `external` clusters. A CEL

@@ -15,7 +15,7 @@ use torii_mesh::IndexedRoute;
 use torii_resource::tags::Tags;
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::gateway::listener::Group;
+use crate::gateway::listener::ListenerGroup;
 use crate::upstream::name::{self, ANY_HOST as ANY};
 
 /// A route with its normalized hostnames. An empty list matches every host.
@@ -46,7 +46,7 @@ struct Draft<'a> {
 /// Returns the virtual hosts of one listener group in descending hostname order, so `*` is last.
 /// `served` contains the hostnames of all served groups on the port.
 pub(crate) fn hosts<'a>(
-    group: &Group<'a>,
+    group: &ListenerGroup<'a>,
     served: &BTreeSet<&str>,
     report: &mut RenderDiagnostics,
 ) -> Vec<Host<'a>> {
@@ -57,7 +57,7 @@ pub(crate) fn hosts<'a>(
         let candidates = listener
             .routes
             .iter()
-            .filter_map(|route| candidate(route, resource_name, report));
+            .filter_map(|route| parse_candidate(route, resource_name, report));
         if hostname == ANY {
             wildcard = Some((&listener.tags, candidates.collect::<Vec<_>>()));
         }
@@ -84,7 +84,7 @@ pub(crate) fn hosts<'a>(
             continue;
         };
         for route in &listener.routes {
-            if candidate(route, resource_name, report)
+            if parse_candidate(route, resource_name, report)
                 .is_some_and(|candidate| candidate.matches_host(hostname))
             {
                 draft.routes.push(route);
@@ -187,7 +187,7 @@ impl Candidate<'_> {
 
 /// Pairs a route with its valid hostnames. Returns `None` if the route lists hostnames and none of
 /// them is valid.
-fn candidate<'a>(
+fn parse_candidate<'a>(
     route: &'a Arc<IndexedRoute>,
     resource_name: &str,
     report: &mut RenderDiagnostics,

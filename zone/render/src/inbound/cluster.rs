@@ -55,7 +55,7 @@ pub(crate) fn build(inbound: &ServedInbound<'_>) -> XdsResource {
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
         // No limits here, because policies set them in the clients' proxies.
         circuit_breakers: Some(circuit_breaker::breakers(std::iter::empty())),
-        load_assignment: Some(assignment(&inbound.cluster, workload)),
+        load_assignment: Some(load_assignment(&inbound.cluster, workload)),
         upstream_bind_config: bind_config(inbound),
         ..Cluster::default()
     };
@@ -70,7 +70,7 @@ pub(crate) fn build(inbound: &ServedInbound<'_>) -> XdsResource {
     XdsResource::new(inbound.cluster.clone(), &cluster)
 }
 
-fn assignment(cluster: &str, workload: Workload<'_>) -> ClusterLoadAssignment {
+fn load_assignment(cluster: &str, workload: Workload<'_>) -> ClusterLoadAssignment {
     let endpoint = LbEndpoint {
         host_identifier: Some(HostIdentifier::Endpoint(Endpoint {
             address: Some(wire::address(workload.address, workload.port)),

@@ -23,7 +23,7 @@ use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
 use crate::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::inbound::model::ServedInbound;
-use crate::inbound::rules::Rules;
+use crate::inbound::rules::InboundPolicies;
 use crate::inbound::source;
 use crate::policy::{fault_injection, rate_limit};
 use crate::upstream::name;
@@ -34,7 +34,10 @@ const STREAM_IDLE_TIMEOUT_MILLIS: u32 = 3_600_000;
 
 /// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1),
 /// because the sidecar would otherwise reject them.
-pub(crate) fn manager(inbound: &ServedInbound<'_>, rules: &Rules) -> HttpConnectionManager {
+pub(crate) fn manager(
+    inbound: &ServedInbound<'_>,
+    rules: &InboundPolicies,
+) -> HttpConnectionManager {
     let client_cert_mode = if inbound.external {
         ForwardClientCertDetails::Sanitize
     } else {
@@ -44,10 +47,10 @@ pub(crate) fn manager(inbound: &ServedInbound<'_>, rules: &Rules) -> HttpConnect
         stat_prefix: name::stats_name(&inbound.cluster),
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
-            max_headers_count: wire::number(MAX_HEADER_COUNT),
+            max_headers_count: wire::uint32(MAX_HEADER_COUNT),
             ..HttpProtocolOptions::default()
         }),
-        max_request_headers_kb: wire::number(MAX_HEADERS_KIB),
+        max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         http_protocol_options: Some(http1_options(address_as_host(inbound.address))),
         stream_idle_timeout: wire::millis(STREAM_IDLE_TIMEOUT_MILLIS),
         forward_client_cert_details: client_cert_mode as i32,
@@ -75,7 +78,7 @@ pub(crate) fn manager(inbound: &ServedInbound<'_>, rules: &Rules) -> HttpConnect
 /// changing it would drain the listener's connections. The exception is a second or later
 /// FaultInjection, which needs its own filter because a virtual host can hold only one fault
 /// configuration.
-fn filters(protocol: Protocol, rules: &Rules) -> Vec<HttpFilter> {
+fn filters(protocol: Protocol, rules: &InboundPolicies) -> Vec<HttpFilter> {
     let mut filters = Vec::new();
     if protocol == Protocol::Grpc {
         let stats = GrpcStats {
@@ -113,7 +116,7 @@ fn filter(name: &str, config: Any) -> HttpFilter {
 
 /// Builds one route per rate limit, followed by a catch-all route. The tags header is removed after
 /// route matching, so the application does not see it.
-fn routes(inbound: &ServedInbound<'_>, rules: &Rules) -> RouteConfiguration {
+fn routes(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> RouteConfiguration {
     let limited = rules.limits.iter().map(|limit| {
         let mut route = route(inbound);
         if let Some(matched) = &mut route.r#match {

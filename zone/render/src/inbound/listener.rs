@@ -19,7 +19,7 @@ use torii_resource::policy::Policy;
 
 use crate::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::inbound::model::{MtlsMode, ServedInbound};
-use crate::inbound::rules::Rules;
+use crate::inbound::rules::InboundPolicies;
 use crate::inbound::{http, rbac};
 use crate::resource::XdsResource;
 use crate::tls::context;
@@ -39,7 +39,7 @@ const FILTER_METADATA_FIELD: u32 = 1;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboundSecurity<'a> {
     pub(crate) mesh: &'a str,
-    pub(crate) security: MtlsMode,
+    pub(crate) mtls_mode: MtlsMode,
     /// The TrafficPermission that applies to the inbound.
     pub(crate) permission: Option<&'a Policy<TrafficPermission>>,
 }
@@ -48,10 +48,10 @@ pub(crate) struct InboundSecurity<'a> {
 pub(crate) fn build(
     inbound: &ServedInbound<'_>,
     access: InboundSecurity<'_>,
-    rules: &Rules,
+    rules: &InboundPolicies,
 ) -> XdsResource {
-    let (chains, secrets) = chains(inbound, access, rules);
-    let inspectors = match access.security {
+    let (chains, secrets) = build_filter_chains(inbound, access, rules);
+    let inspectors = match access.mtls_mode {
         MtlsMode::Permissive => vec![tls_inspector()],
         MtlsMode::Off | MtlsMode::Strict => Vec::new(),
     };
@@ -77,7 +77,7 @@ pub(crate) fn build(
         .iter()
         .map(|(key, value)| (key.as_str(), Kind::StringValue(value.clone())))
         .collect();
-    let metadata = wire::map(
+    let metadata = wire::encode_map(
         FILTER_METADATA_FIELD,
         [("io.kuma.tags", wire::encode_struct(&tags))],
     );
@@ -92,10 +92,10 @@ pub(crate) fn build(
         .with_secrets(secrets)
 }
 
-fn chains(
+fn build_filter_chains(
     inbound: &ServedInbound<'_>,
     access: InboundSecurity<'_>,
-    rules: &Rules,
+    rules: &InboundPolicies,
 ) -> (Vec<FilterChain>, Vec<Arc<str>>) {
     let filter = filter(inbound, rules);
     let plain_chain = |chain_match| FilterChain {
@@ -103,7 +103,7 @@ fn chains(
         filters: vec![filter.clone()],
         ..FilterChain::default()
     };
-    if access.security == MtlsMode::Off {
+    if access.mtls_mode == MtlsMode::Off {
         return (vec![plain_chain(None)], Vec::new());
     }
     let tls = context::downstream_mesh(access.mesh);
@@ -115,19 +115,19 @@ fn chains(
         transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS),
         ..FilterChain::default()
     };
-    let chains = match access.security {
+    let chains = match access.mtls_mode {
         MtlsMode::Permissive => vec![
-            plain_chain(transport("raw_buffer", &[])),
+            plain_chain(transport_match("raw_buffer", &[])),
             // TLS that the application terminates itself.
-            plain_chain(transport("tls", &[])),
-            mtls_chain(transport("tls", &[context::MESH_ALPN])),
+            plain_chain(transport_match("tls", &[])),
+            mtls_chain(transport_match("tls", &[context::MESH_ALPN])),
         ],
         MtlsMode::Off | MtlsMode::Strict => vec![mtls_chain(None)],
     };
     (chains, tls.secrets)
 }
 
-fn transport(protocol: &str, alpn: &[&str]) -> Option<FilterChainMatch> {
+fn transport_match(protocol: &str, alpn: &[&str]) -> Option<FilterChainMatch> {
     Some(FilterChainMatch {
         transport_protocol: protocol.to_owned(),
         application_protocols: alpn.iter().map(|name| (*name).to_owned()).collect(),
@@ -138,7 +138,7 @@ fn transport(protocol: &str, alpn: &[&str]) -> Option<FilterChainMatch> {
 /// Builds the network filter of an inbound. Kafka is proxied as plain TCP, because its filter
 /// exists only in Envoy's contrib builds and other builds would reject the listener (DEVIATE,
 /// mesh-traffic §2.1).
-pub(crate) fn filter(inbound: &ServedInbound<'_>, rules: &Rules) -> Filter {
+pub(crate) fn filter(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> Filter {
     let (name, config) = match inbound.workload.protocol {
         Protocol::Http | Protocol::Http2 | Protocol::Grpc => (
             "envoy.filters.network.http_connection_manager",

@@ -97,7 +97,7 @@ pub(crate) fn inbounds<'a>(
         if !has_listener(spec) {
             continue;
         }
-        let mut inbound = inbound(spec, networking, transparent);
+        let mut inbound = resolve_inbound(spec, networking, transparent);
         let first = listeners.get(&inbound.listener).copied();
         let error = validate(&inbound).or_else(|| {
             let reason = "an earlier inbound has the same address and port: remove one of them";
@@ -144,9 +144,14 @@ pub(crate) fn inbounds<'a>(
     served
 }
 
-fn inbound<'a>(spec: &'a Spec, networking: &'a Networking, transparent: bool) -> ServedInbound<'a> {
-    let or = |value: &'a str, fallback: &'a str| if value.is_empty() { fallback } else { value };
-    let address = or(&spec.address, &networking.address);
+fn resolve_inbound<'a>(
+    spec: &'a Spec,
+    networking: &'a Networking,
+    transparent: bool,
+) -> ServedInbound<'a> {
+    let or_default =
+        |value: &'a str, fallback: &'a str| if value.is_empty() { fallback } else { value };
+    let address = or_default(&spec.address, &networking.address);
     let port = match spec.service_port {
         0 => spec.port,
         port => port,
@@ -159,7 +164,7 @@ fn inbound<'a>(spec: &'a Spec, networking: &'a Networking, transparent: bool) ->
         transparent,
         cluster: format!("localhost:{port}"),
         workload: Workload {
-            address: or(&spec.service_address, address),
+            address: or_default(&spec.service_address, address),
             port,
             protocol: Protocol::parse(protocol).unwrap_or(Protocol::Tcp),
         },

@@ -72,8 +72,8 @@ fn cluster_health_check(inbound: &ServedInbound<'_>) -> ClusterHealthCheck {
         interval: Some(interval),
         // The cluster that Envoy creates for this check never carries traffic.
         no_traffic_interval: Some(interval),
-        healthy_threshold: wire::number(probe.healthy_threshold.unwrap_or(DEFAULT_THRESHOLD)),
-        unhealthy_threshold: wire::number(probe.unhealthy_threshold.unwrap_or(DEFAULT_THRESHOLD)),
+        healthy_threshold: wire::uint32(probe.healthy_threshold.unwrap_or(DEFAULT_THRESHOLD)),
+        unhealthy_threshold: wire::uint32(probe.unhealthy_threshold.unwrap_or(DEFAULT_THRESHOLD)),
         health_checker: Some(HealthChecker::TcpHealthCheck(TcpHealthCheck::default())),
         ..HealthCheck::default()
     };
@@ -201,7 +201,7 @@ mod tests {
         let check = &only.health_checks[0];
         assert_eq!(check.interval, Some(seconds(3)));
         assert_eq!(check.timeout, Some(DEFAULT_TIMEOUT));
-        assert_eq!(check.unhealthy_threshold, wire::number(4));
+        assert_eq!(check.unhealthy_threshold, wire::uint32(4));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::rbac::v3::permission::Rule;
 use torii_proto::envoy::config::rbac::v3::principal::{Authenticated, Identifier, Set};
 use torii_proto::envoy::config::rbac::v3::{
-    Permission, Policy as Allowed, Principal, Rbac as Rules,
+    Permission, Policy as RbacPolicy, Principal, Rbac as Rules,
 };
 use torii_proto::envoy::extensions::filters::network::rbac::v3::Rbac;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
@@ -28,14 +28,14 @@ pub(crate) fn filter(
     let mut rules = Rules::default();
     if let Some(permission) = permission.filter(|policy| !policy.spec.sources.is_empty()) {
         let sources = permission.spec.sources.iter();
-        let allowed = Allowed {
+        let allowed = RbacPolicy {
             permissions: vec![Permission {
                 rule: Some(Rule::Any(true)),
             }],
             principals: sources
-                .map(|source| principal(mesh, &source.r#match))
+                .map(|source| source_principal(mesh, &source.r#match))
                 .collect(),
-            ..Allowed::default()
+            ..RbacPolicy::default()
         };
         // A single key encodes deterministically. With more keys, the map must be encoded by
         // `wire`.
@@ -54,7 +54,7 @@ pub(crate) fn filter(
 
 /// Builds a principal that requires every tag of the source in the peer's certificate. Tags are
 /// listed in order, with the service last. Wildcard tags are not checked.
-fn principal(mesh: &str, source: &Tags) -> Principal {
+fn source_principal(mesh: &str, source: &Tags) -> Principal {
     let specific = source.iter().filter(|(_, value)| *value != ANY);
     let (services, others): (Vec<_>, Vec<_>) = specific.partition(|(key, _)| *key == SERVICE);
     let others = others

@@ -17,18 +17,18 @@ use crate::policy::{fault_injection, rate_limit};
 
 /// Per-request policies of an HTTP inbound.
 #[derive(Debug, Default)]
-pub(crate) struct Rules {
+pub(crate) struct InboundPolicies {
     /// Faults to inject. Every entry that matches a request applies.
     pub(crate) faults: Vec<HttpFault>,
     /// Rate limits, one route each. The first entry that matches a request applies.
-    pub(crate) limits: Vec<Limit>,
+    pub(crate) limits: Vec<SourceRateLimit>,
     /// Tracing settings, if tracing is enabled.
     pub(crate) tracing: Option<TracingSettings>,
 }
 
 /// A rate limit for requests from a set of sources.
 #[derive(Debug)]
-pub(crate) struct Limit {
+pub(crate) struct SourceRateLimit {
     pub(crate) sources: HeaderMatcher,
     /// Per-route configuration of the rate limit filter.
     pub(crate) bucket: Any,
@@ -40,11 +40,11 @@ pub(crate) fn rules(
     tracer: Option<Tracer<'_>>,
     inbound: &ServedInbound<'_>,
     report: &mut RenderDiagnostics,
-) -> Rules {
+) -> InboundPolicies {
     let tracer = tracer.filter(|_| inbound.workload.protocol.is_http());
-    let mut rules = Rules {
+    let mut rules = InboundPolicies {
         tracing: tracer.and_then(|tracer| tracer.settings(inbound.service, "INBOUND")),
-        ..Rules::default()
+        ..InboundPolicies::default()
     };
     for policy in all_for_inbound::<FaultInjection>(view.policies(), inbound.tags) {
         let Some(sources) = source::matcher(&policy.spec.sources) else {
@@ -64,7 +64,7 @@ pub(crate) fn rules(
             continue;
         };
         match rate_limit::per_route(&policy.spec) {
-            Ok(Some(bucket)) => rules.limits.push(Limit { sources, bucket }),
+            Ok(Some(bucket)) => rules.limits.push(SourceRateLimit { sources, bucket }),
             Ok(None) => {}
             Err(reason) => report_invalid(policy, inbound, &reason, report),
         }

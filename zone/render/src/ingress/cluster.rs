@@ -27,7 +27,7 @@ pub(crate) fn build(route: &SniRoute<'_>) -> XdsResource {
             ..EdsClusterConfig::default()
         }),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
-        per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         // The upstream connection is separate from the client's, so the client's keepalives do not
         // cover it.
         upstream_connection_options: Some(tcp_keepalive()),

@@ -55,7 +55,7 @@ pub(crate) fn build(
         address: Some(wire::address(&proxy.address, proxy.port)),
         traffic_direction: TrafficDirection::Inbound as i32,
         enable_reuse_port: Some(BoolValue { value: false }),
-        per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         listener_filters: vec![tls_inspector()],
         filter_chains: non_empty_chains(chains),
         ..Listener::default()
@@ -69,7 +69,7 @@ pub(crate) fn build_internal(name: &str, chains: Vec<FilterChain>) -> XdsResourc
     let listener = Listener {
         name: name.to_owned(),
         traffic_direction: TrafficDirection::Inbound as i32,
-        per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         listener_filters: vec![tls_inspector()],
         filter_chains: non_empty_chains(chains),
         listener_specifier: Some(ListenerSpecifier::InternalListener(
@@ -104,7 +104,7 @@ pub(crate) fn chain(route: &SniRoute<'_>) -> FilterChain {
         stat_prefix: name::stats_name(&route.cluster),
         cluster_specifier: Some(ClusterSpecifier::Cluster(route.cluster.clone())),
         idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
-        max_connect_attempts: wire::number(MAX_CONNECT_ATTEMPTS),
+        max_connect_attempts: wire::uint32(MAX_CONNECT_ATTEMPTS),
         ..TcpProxy::default()
     };
     FilterChain {

@@ -114,7 +114,7 @@ pub(crate) fn sni_routes<'a>(
                 let Some((server_name, cluster)) = registered else {
                     continue;
                 };
-                let addresses = addresses(view, mesh, (service, subset), &cluster, report);
+                let addresses = subset_addresses(view, mesh, (service, subset), &cluster, report);
                 routes.push(SniRoute {
                     server_names: vec![server_name],
                     cluster,
@@ -138,7 +138,7 @@ pub(crate) fn sni_routes<'a>(
             routes.push(SniRoute {
                 server_names,
                 cluster,
-                addresses: sorted(addresses),
+                addresses: sort_and_dedup(addresses),
             });
         }
     }
@@ -148,7 +148,7 @@ pub(crate) fn sni_routes<'a>(
 /// Ingress endpoints need only an address, so they carry no tags.
 static NO_TAGS: LazyLock<CompactMap> = LazyLock::new(CompactMap::default);
 
-fn addresses<'a>(
+fn subset_addresses<'a>(
     view: &'a IngressView,
     mesh: &ExportedMesh,
     (service, subset): (&'a ExportedService, &Tags),
@@ -169,7 +169,7 @@ fn addresses<'a>(
             extra_metadata: None,
         }));
     }
-    sorted(addresses)
+    sort_and_dedup(addresses)
 }
 
 /// Returns the addresses of `endpoints`. Unusable addresses are reported and omitted.
@@ -182,7 +182,7 @@ fn usable_addresses<'a>(
 ) -> Vec<Address<'a>> {
     let validator = EndpointValidator {
         local_addresses: &view.local_addresses,
-        cluster: cluster,
+        cluster,
     };
     let addresses = endpoints.filter_map(|endpoint| {
         let host = view.hosts.get(endpoint.address.as_str());
@@ -202,7 +202,7 @@ fn usable_addresses<'a>(
     addresses.collect()
 }
 
-fn sorted(mut addresses: Vec<Address<'_>>) -> Vec<Address<'_>> {
+fn sort_and_dedup(mut addresses: Vec<Address<'_>>) -> Vec<Address<'_>> {
     addresses.sort_unstable();
     addresses.dedup();
     addresses

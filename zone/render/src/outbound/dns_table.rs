@@ -43,7 +43,7 @@ use crate::wire;
 
 /// Listener names that data plane agents expect.
 const DYNAMIC_CONFIG_LISTENER: &str = "_kuma:dynamicconfig";
-/// Name of the RDS resource that holds the hostnames, as it is sent to a proxy.
+/// Name of the RDS resource in which a proxy receives the hostnames.
 pub const DNS_TABLE_ROUTE_CONFIG: &str = "_kuma:dynamicconfig:*";
 const DNS_LISTENER: &str = "kuma:dns";
 /// TTL of DNS answers, in seconds.
@@ -60,7 +60,7 @@ pub(crate) type Records<'a> = BTreeMap<&'a str, (Ipv4Addr, Option<Ipv6Addr>)>;
 /// table, because an agent that gets no response keeps its old table or delays its startup.
 pub(crate) fn build(mode: &DnsMode, records: &Records<'_>) -> XdsResource {
     match mode {
-        DnsMode::Socket(path) => dynamic_config_listener(path, &document(records)),
+        DnsMode::Socket(path) => dynamic_config_listener(path, &records_to_json(records)),
         DnsMode::Port(port) => dns_listener(*port, records),
     }
 }
@@ -77,7 +77,7 @@ struct Record<'a> {
     ips: Vec<String>,
 }
 
-fn document(records: &Records<'_>) -> String {
+fn records_to_json(records: &Records<'_>) -> String {
     let records = records.iter().map(|(name, addresses)| Record {
         name,
         ips: format_addresses(*addresses),
@@ -146,7 +146,7 @@ fn dynamic_config_listener(path: &str, document: &str) -> XdsResource {
             ],
             ..VirtualHost::default()
         }],
-        max_direct_response_body_size_bytes: wire::number(body_limit),
+        max_direct_response_body_size_bytes: wire::uint32(body_limit),
         ..RouteConfiguration::default()
     };
     let manager = HttpConnectionManager {

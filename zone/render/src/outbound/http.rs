@@ -27,7 +27,7 @@ use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_proto::envoy::r#type::matcher::v3::{RegexMatchAndSubstitute, StringMatcher};
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Http;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::Modify;
-use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::StringMatcher as Given;
+use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::StringMatcher as KumaStringMatcher;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::string_matcher::MatcherType;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::modify::{
     Headers, RegexReplace, host, path,
@@ -48,25 +48,25 @@ use crate::wire;
 pub(crate) fn manager(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &OutboundSettings<'_>,
+    settings: &OutboundSettings<'_>,
 ) -> HttpConnectionManager {
     HttpConnectionManager {
         stat_prefix: name::stats_name(outbound.service),
         common_http_protocol_options: Some(HttpProtocolOptions {
-            idle_timeout: Some(traffic.timeouts.idle),
-            max_headers_count: wire::number(MAX_HEADER_COUNT),
+            idle_timeout: Some(settings.timeouts.idle),
+            max_headers_count: wire::uint32(MAX_HEADER_COUNT),
             ..HttpProtocolOptions::default()
         }),
-        max_request_headers_kb: wire::number(MAX_HEADERS_KIB),
+        max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         http_protocol_options: Some(http1_options(address_as_host(outbound.address))),
-        access_log: traffic.log.iter().cloned().collect(),
-        tracing: traffic
+        access_log: settings.log.iter().cloned().collect(),
+        tracing: settings
             .tracing
             .as_ref()
-            .map(|settings| settings.tracing.clone()),
-        http_filters: filters(traffic),
+            .map(|tracing| tracing.tracing.clone()),
+        http_filters: filters(settings),
         route_specifier: Some(RouteSpecifier::RouteConfig(routes(
-            outbound, target, traffic,
+            outbound, target, settings,
         ))),
         upgrade_configs: vec![UpgradeConfig {
             upgrade_type: "websocket".to_owned(),
@@ -76,13 +76,13 @@ pub(crate) fn manager(
     }
 }
 
-fn filters(traffic: &OutboundSettings<'_>) -> Vec<HttpFilter> {
+fn filters(settings: &OutboundSettings<'_>) -> Vec<HttpFilter> {
     let filter = |name: &str, config: Any| HttpFilter {
         name: name.to_owned(),
         config_type: Some(ConfigType::TypedConfig(config)),
         ..HttpFilter::default()
     };
-    let stats = (traffic.protocol == Protocol::Grpc).then(|| {
+    let stats = (settings.protocol == Protocol::Grpc).then(|| {
         let stats = GrpcStats {
             emit_filter_state: true,
             ..GrpcStats::default()
@@ -91,7 +91,7 @@ fn filters(traffic: &OutboundSettings<'_>) -> Vec<HttpFilter> {
     });
     // Present wherever a RateLimit could apply, because adding the filter later would drain the
     // listener's connections.
-    let limit = (traffic.external || traffic.limit.is_some()).then(|| {
+    let limit = (settings.external || settings.limit.is_some()).then(|| {
         // Has no effect except on routes that configure a token bucket.
         let limit = LocalRateLimit {
             stat_prefix: "rate_limit".to_owned(),
@@ -108,25 +108,32 @@ fn filters(traffic: &OutboundSettings<'_>) -> Vec<HttpFilter> {
 fn routes(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &OutboundSettings<'_>,
+    settings: &OutboundSettings<'_>,
 ) -> RouteConfiguration {
     let rules = target.rules.iter();
     let rules =
-        rules.map(|(_, rule, destinations)| rule_route(rule, action(destinations, traffic)));
+        rules.map(|(_, rule, destinations)| rule_route(rule, route_action(destinations, settings)));
     let catch_all = Route {
         r#match: Some(match_all()),
-        action: Some(Action::Route(action(&target.default_destinations, traffic))),
+        action: Some(Action::Route(route_action(
+            &target.default_destinations,
+            settings,
+        ))),
         ..Route::default()
     };
     let mut routes: Vec<_> = rules.chain([catch_all]).collect();
     for route in &mut routes {
-        let limit = traffic.limit.clone();
+        let limit = settings.limit.clone();
         let limit = limit.map(|limit| (rate_limit::FILTER.to_owned(), limit));
         route.typed_per_filter_config.extend(limit);
     }
-    let retries = retry::for_route(&traffic.retries, traffic.protocol);
+    let retries = retry::for_route(&settings.retries, settings.protocol);
     let overwrite = HeaderAppendAction::OverwriteIfExistsOrAdd;
-    let mut headers = vec![route::header(source::HEADER, traffic.tags, overwrite)];
+    let mut headers = vec![route::header(
+        source::HEADER,
+        settings.tags_header,
+        overwrite,
+    )];
     if retries.as_ref().is_some_and(|retries| retries.by_method) {
         headers.push(retry::safe_method_header());
     }
@@ -153,7 +160,10 @@ fn match_all() -> RouteMatch {
     }
 }
 
-fn action(destinations: &[WeightedDestination], traffic: &OutboundSettings<'_>) -> RouteAction {
+fn route_action(
+    destinations: &[WeightedDestination],
+    settings: &OutboundSettings<'_>,
+) -> RouteAction {
     let clusters = match destinations {
         [only] => ClusterSpecifier::Cluster(only.cluster.to_string()),
         several => ClusterSpecifier::WeightedClusters(WeightedCluster {
@@ -161,7 +171,7 @@ fn action(destinations: &[WeightedDestination], traffic: &OutboundSettings<'_>) 
                 .iter()
                 .map(|destination| ClusterWeight {
                     name: destination.cluster.to_string(),
-                    weight: wire::number(destination.weight),
+                    weight: wire::uint32(destination.weight),
                     ..ClusterWeight::default()
                 })
                 .collect(),
@@ -171,10 +181,10 @@ fn action(destinations: &[WeightedDestination], traffic: &OutboundSettings<'_>) 
     let auto_rewrite = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
     RouteAction {
         cluster_specifier: Some(clusters),
-        timeout: Some(traffic.timeouts.request),
+        timeout: Some(settings.timeouts.request),
         // Set on the route, because changing it on the listener would drain connections.
-        idle_timeout: Some(traffic.timeouts.stream_idle),
-        host_rewrite_specifier: traffic.external.then_some(auto_rewrite),
+        idle_timeout: Some(settings.timeouts.stream_idle),
+        host_rewrite_specifier: settings.external.then_some(auto_rewrite),
         ..RouteAction::default()
     }
 }
@@ -189,7 +199,7 @@ pub(crate) fn validate_rule(rule: &Http) -> Option<(String, String)> {
         host::Type::FromPath(regex) => Some(regex.pattern.clone()),
         host::Type::Value(_) => None,
     };
-    let regex = |matcher: &Given| match &matcher.matcher_type {
+    let regex = |matcher: &KumaStringMatcher| match &matcher.matcher_type {
         Some(MatcherType::Regex(pattern)) => Some(pattern.clone()),
         _ => None,
     };
@@ -226,7 +236,7 @@ pub(crate) fn validate_rule(rule: &Http) -> Option<(String, String)> {
 /// Builds the Envoy route of a TrafficRoute rule.
 fn rule_route(rule: &Http, mut action: RouteAction) -> Route {
     let modify = rule.modify.clone().unwrap_or_default();
-    rewrite(&modify, &mut action);
+    apply_rewrites(&modify, &mut action);
     let request = modify.request_headers.unwrap_or_default();
     let response = modify.response_headers.unwrap_or_default();
     Route {
@@ -261,13 +271,13 @@ fn rule_match(rule: &Http) -> RouteMatch {
         path_specifier: Some(path),
         headers: method
             .chain(headers)
-            .filter_map(|(name, value)| header(name, value))
+            .filter_map(|(name, value)| header_matcher(name, value))
             .collect(),
         ..RouteMatch::default()
     }
 }
 
-fn header(name: &str, value: &Given) -> Option<HeaderMatcher> {
+fn header_matcher(name: &str, value: &KumaStringMatcher) -> Option<HeaderMatcher> {
     let pattern = match value.matcher_type.clone()? {
         MatcherType::Prefix(text) => MatchPattern::Prefix(text),
         MatcherType::Exact(text) => MatchPattern::Exact(text),
@@ -284,7 +294,7 @@ fn header(name: &str, value: &Given) -> Option<HeaderMatcher> {
     })
 }
 
-fn rewrite(modify: &Modify, action: &mut RouteAction) {
+fn apply_rewrites(modify: &Modify, action: &mut RouteAction) {
     let path = modify.path.as_ref().and_then(|path| path.r#type.as_ref());
     match path {
         Some(path::Type::RewritePrefix(prefix)) => action.prefix_rewrite.clone_from(prefix),
@@ -314,23 +324,29 @@ fn replacement(regex: &RegexReplace) -> RegexMatchAndSubstitute {
 
 /// Returns the headers to add, without those that Envoy would reject.
 fn headers_to_add(headers: &Headers) -> Vec<HeaderValueOption> {
-    let added = headers.add.iter().filter(|item| is_allowed(&item.name));
+    let added = headers
+        .add
+        .iter()
+        .filter(|item| is_modifiable_header(&item.name));
     let added = added.map(|item| {
         let action = if item.append {
             HeaderAppendAction::AppendIfExistsOrAdd
         } else {
             HeaderAppendAction::OverwriteIfExistsOrAdd
         };
-        route::header(&item.name, &format::value(&item.value), action)
+        route::header(&item.name, &format::escape_value(&item.value), action)
     });
     added.collect()
 }
 
 fn headers_to_remove(headers: &Headers) -> Vec<String> {
-    let removed = headers.remove.iter().filter(|item| is_allowed(&item.name));
+    let removed = headers
+        .remove
+        .iter()
+        .filter(|item| is_modifiable_header(&item.name));
     removed.map(|item| item.name.clone()).collect()
 }
 
-fn is_allowed(name: &str) -> bool {
+fn is_modifiable_header(name: &str) -> bool {
     !edits::is_host(name) && edits::validate_header_name(name).is_ok()
 }

@@ -45,7 +45,7 @@ pub(crate) struct OutboundSettings<'a> {
     pub(crate) log: Option<AccessLog>,
     pub(crate) tracing: Option<TracingSettings>,
     /// Value of the `x-kuma-tags` header, which identifies this proxy.
-    pub(crate) tags: &'a str,
+    pub(crate) tags_header: &'a str,
     /// Whether a destination is an external service, which needs its own hostname in the Host
     /// header.
     pub(crate) external: bool,
@@ -55,21 +55,21 @@ pub(crate) struct OutboundSettings<'a> {
 pub(crate) fn build(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &OutboundSettings<'_>,
+    settings: &OutboundSettings<'_>,
 ) -> XdsResource {
-    let (filter, config) = if traffic.protocol.is_http() {
+    let (filter, config) = if settings.protocol.is_http() {
         (
             "envoy.filters.network.http_connection_manager",
-            wire::any(&http::manager(outbound, target, traffic)),
+            wire::any(&http::manager(outbound, target, settings)),
         )
     } else {
         (
             "envoy.filters.network.tcp_proxy",
-            wire::any(&tcp(outbound, target, traffic)),
+            wire::any(&tcp_proxy(outbound, target, settings)),
         )
     };
     let listener = Listener {
-        name: outbound.listener(),
+        name: outbound.listener_name(),
         address: Some(wire::address(outbound.address, outbound.port)),
         traffic_direction: TrafficDirection::Outbound as i32,
         enable_reuse_port: Some(BoolValue { value: false }),
@@ -87,7 +87,7 @@ pub(crate) fn build(
     let tags: BTreeMap<&str, Kind> = tags
         .map(|(key, value)| (key.as_str(), Kind::StringValue(value.clone())))
         .collect();
-    let metadata = wire::map(
+    let metadata = wire::encode_map(
         FILTER_METADATA_FIELD,
         [("io.kuma.tags", wire::encode_struct(&tags))],
     );
@@ -96,19 +96,19 @@ pub(crate) fn build(
     let clusters = target
         .destinations()
         .map(|destination| destination.cluster.clone());
-    let collector = traffic
+    let collector = settings
         .tracing
         .iter()
         .map(|tracing| tracing.collector.clone());
-    XdsResource::from_body(outbound.listener(), Bytes::from(body))
+    XdsResource::from_body(outbound.listener_name(), Bytes::from(body))
         .with_clusters(clusters.chain(collector))
 }
 
 /// Builds the TCP proxy. The HTTP rules of a TrafficRoute do not apply to it.
-fn tcp(
+fn tcp_proxy(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &OutboundSettings<'_>,
+    settings: &OutboundSettings<'_>,
 ) -> TcpProxy {
     let weights: Vec<_> = target
         .default_destinations
@@ -118,9 +118,9 @@ fn tcp(
     TcpProxy {
         stat_prefix: name::stats_name(outbound.service),
         cluster_specifier: Some(filter_chain::cluster_specifier(&weights)),
-        max_connect_attempts: retry::max_connect_attempts(&traffic.retries).and_then(wire::number),
-        idle_timeout: Some(traffic.timeouts.tcp_idle),
-        access_log: traffic.log.iter().cloned().collect(),
+        max_connect_attempts: retry::max_connect_attempts(&settings.retries).and_then(wire::uint32),
+        idle_timeout: Some(settings.timeouts.tcp_idle),
+        access_log: settings.log.iter().cloned().collect(),
         ..TcpProxy::default()
     }
 }

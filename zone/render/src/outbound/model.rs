@@ -61,7 +61,7 @@ impl<'a> ServedOutbound<'a> {
     }
 
     /// Returns the name of the Envoy listener.
-    pub(crate) fn listener(&self) -> String {
+    pub(crate) fn listener_name(&self) -> String {
         let Self { address, port, .. } = self;
         if address.contains(':') {
             format!("outbound:[{address}]:{port}")
@@ -91,7 +91,7 @@ pub(crate) fn outbounds<'a>(
         });
         if let Some((field, reason)) = error {
             let location = DiagnosticLocation {
-                xds_name: &outbound.listener(),
+                xds_name: &outbound.listener_name(),
                 resource: dataplane,
             };
             let field = format!("networking.outbound[{index}].{field}");

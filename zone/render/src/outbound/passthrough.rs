@@ -104,10 +104,12 @@ fn add_outbound(
             prefix_ranges: vip_cidrs,
             ..FilterChainMatch::default()
         }),
-        ..chain(BLACKHOLE_CLUSTER)
+        ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
     });
-    let chains = vip_chain.into_iter().chain([chain(default_cluster)]);
-    let listener = listener(
+    let chains = vip_chain
+        .into_iter()
+        .chain([tcp_proxy_chain(default_cluster)]);
+    let listener = build_listener(
         &name,
         (bind_ip, port),
         TrafficDirection::Outbound,
@@ -151,13 +153,13 @@ fn add_inbound(
     }
     let blocked_chains = blocked_ports.iter().map(|port| FilterChain {
         filter_chain_match: Some(FilterChainMatch {
-            destination_port: wire::number(*port),
+            destination_port: wire::uint32(*port),
             ..FilterChainMatch::default()
         }),
-        ..chain(BLACKHOLE_CLUSTER)
+        ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
     });
-    let chains = blocked_chains.chain([chain(&name)]).collect();
-    let listener = listener(&name, (bind_ip, port), TrafficDirection::Inbound, chains);
+    let chains = blocked_chains.chain([tcp_proxy_chain(&name)]).collect();
+    let listener = build_listener(&name, (bind_ip, port), TrafficDirection::Inbound, chains);
     let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, resource);
 }
@@ -165,11 +167,11 @@ fn add_inbound(
 fn cidr_range(network: IpNet) -> CidrRange {
     CidrRange {
         address_prefix: network.network().to_string(),
-        prefix_len: wire::number(network.prefix_len().into()),
+        prefix_len: wire::uint32(network.prefix_len().into()),
     }
 }
 
-fn listener(
+fn build_listener(
     name: &str,
     (bind_ip, port): (IpAddr, u32),
     direction: TrafficDirection,
@@ -187,7 +189,7 @@ fn listener(
     }
 }
 
-fn chain(cluster: &str) -> FilterChain {
+fn tcp_proxy_chain(cluster: &str) -> FilterChain {
     let proxy = TcpProxy {
         stat_prefix: name::stats_name(cluster),
         cluster_specifier: Some(ClusterSpecifier::Cluster(cluster.to_owned())),

@@ -16,7 +16,7 @@ use torii_proto::envoy::extensions::access_loggers::file::v3::file_access_log::A
 use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TrafficLog};
 use torii_resource::format::proto_struct;
 
-use crate::upstream::format::literal;
+use crate::upstream::format::escape_literal;
 use crate::wire;
 
 const DEFAULT_HTTP: &str = "[%START_TIME%] %KUMA_MESH% \
@@ -73,7 +73,7 @@ pub(crate) fn tcp(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<Ac
 /// Returns whether the backend points to the proxy itself. A separate collector on a loopback
 /// address is allowed.
 pub(crate) fn points_to_proxy(backend: &LoggingBackend, local_addresses: &LocalAddresses) -> bool {
-    let address = proto_struct::text(backend.conf.as_ref(), "address").unwrap_or_default();
+    let address = proto_struct::get_str(backend.conf.as_ref(), "address").unwrap_or_default();
     let host_port = address
         .rsplit_once(':')
         .and_then(|(host, port)| Some((host, port.parse().ok()?)));
@@ -96,7 +96,7 @@ fn logger(
         .map_err(|reason| format!("format: {reason}"))?;
     let conf = backend.conf.as_ref();
     let setting = |key: &str| {
-        let value = proto_struct::text(conf, key).map_err(|reason| format!("conf.{reason}"))?;
+        let value = proto_struct::get_str(conf, key).map_err(|reason| format!("conf.{reason}"))?;
         if value.is_empty() || value.contains(char::is_control) {
             return Err(format!(
                 "conf.{key}: must be a non-empty string without control characters"
@@ -116,7 +116,7 @@ fn logger(
                 return Err("conf.address: must be HOST:PORT".to_owned());
             }
             // The agent reads line by line, so every line of an entry needs the address prefix.
-            let prefix = format!("{};", literal(address));
+            let prefix = format!("{};", escape_literal(address));
             let lines: Vec<String> = text
                 .split('\n')
                 .map(|line| format!("{prefix}{line}"))

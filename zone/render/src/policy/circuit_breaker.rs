@@ -55,10 +55,10 @@ pub(crate) fn apply(policies: &[&CircuitBreaker], cluster: &mut Cluster) {
 
 /// Builds the thresholds for the default routing priority, which is the only one in use.
 pub(crate) fn breakers(limits: impl Iterator<Item = Limits> + Clone) -> CircuitBreakers {
-    let limits = limits.chain([defaults::THRESHOLDS]);
+    let limits = limits.chain([defaults::DEFAULT_THRESHOLDS]);
     let number = |field: fn(&Limits) -> Option<u32>| {
         let mut numbers = limits.clone().filter_map(|layer| field(&layer));
-        numbers.next().and_then(wire::number)
+        numbers.next().and_then(wire::uint32)
     };
     CircuitBreakers {
         thresholds: vec![Thresholds {
@@ -76,29 +76,29 @@ fn outlier_detection(confs: &[&Conf]) -> OutlierDetection {
     let detecting = confs
         .iter()
         .find_map(|conf| Some((conf.detectors?, conf.split_external_and_local_errors)));
-    let mut out = match detecting {
+    let mut detection = match detecting {
         Some((detectors, split)) => from_detectors(detectors, split),
         None => default_outlier_detection(),
     };
     let mut layers = confs.iter();
     if let Some(interval) = layers.find_map(|conf| duration::positive(conf.interval)) {
-        out.interval = Some(interval);
+        detection.interval = Some(interval);
     }
     let mut layers = confs.iter();
     if let Some(time) = layers.find_map(|conf| duration::positive(conf.base_ejection_time)) {
-        out.base_ejection_time = Some(time);
+        detection.base_ejection_time = Some(time);
         // Envoy rejects a cluster whose maximum ejection time is below its base ejection time.
         let at_least_base = |max| {
             [max, time]
                 .into_iter()
                 .max_by_key(|candidate| (candidate.seconds, candidate.nanos))
         };
-        out.max_ejection_time = out.max_ejection_time.and_then(at_least_base);
+        detection.max_ejection_time = detection.max_ejection_time.and_then(at_least_base);
     }
     if let Some(max) = confs.iter().find_map(|conf| conf.max_ejection_percent) {
-        out.max_ejection_percent = percent(max);
+        detection.max_ejection_percent = percent(max);
     }
-    out
+    detection
 }
 
 /// Returns the default outlier detection, which ejects endpoints after consecutive connection
@@ -106,46 +106,49 @@ fn outlier_detection(confs: &[&Conf]) -> OutlierDetection {
 fn default_outlier_detection() -> OutlierDetection {
     OutlierDetection {
         split_external_local_origin_errors: true,
-        consecutive_local_origin_failure: wire::number(DEFAULT_CONSECUTIVE_FAILURES),
+        consecutive_local_origin_failure: wire::uint32(DEFAULT_CONSECUTIVE_FAILURES),
         interval: Some(DEFAULT_BASE_EJECTION_TIME),
         base_ejection_time: Some(DEFAULT_BASE_EJECTION_TIME),
         max_ejection_time: Some(DEFAULT_MAX_EJECTION_TIME),
-        max_ejection_percent: wire::number(ALWAYS),
-        enforcing_consecutive_5xx: wire::number(NEVER),
-        enforcing_consecutive_gateway_failure: wire::number(NEVER),
-        enforcing_success_rate: wire::number(NEVER),
-        enforcing_local_origin_success_rate: wire::number(NEVER),
+        max_ejection_percent: wire::uint32(ALWAYS),
+        enforcing_consecutive_5xx: wire::uint32(NEVER),
+        enforcing_consecutive_gateway_failure: wire::uint32(NEVER),
+        enforcing_success_rate: wire::uint32(NEVER),
+        enforcing_local_origin_success_rate: wire::uint32(NEVER),
         ..OutlierDetection::default()
     }
 }
 
 fn from_detectors(detectors: Detectors, split: bool) -> OutlierDetection {
-    let mut out = OutlierDetection {
+    let mut detection = OutlierDetection {
         // Envoy's default limit of 10% would eject nothing in a cluster with fewer than ten
         // endpoints.
         always_eject_one_host: Some(BoolValue { value: true }),
         split_external_local_origin_errors: split,
         ..OutlierDetection::default()
     };
-    (out.consecutive_5xx, out.enforcing_consecutive_5xx) = consecutive(detectors.total_errors);
     (
-        out.consecutive_gateway_failure,
-        out.enforcing_consecutive_gateway_failure,
+        detection.consecutive_5xx,
+        detection.enforcing_consecutive_5xx,
+    ) = consecutive(detectors.total_errors);
+    (
+        detection.consecutive_gateway_failure,
+        detection.enforcing_consecutive_gateway_failure,
     ) = consecutive(detectors.gateway_errors);
     (
-        out.consecutive_local_origin_failure,
-        out.enforcing_consecutive_local_origin_failure,
+        detection.consecutive_local_origin_failure,
+        detection.enforcing_consecutive_local_origin_failure,
     ) = consecutive(detectors.local_errors);
-    apply_standard_deviation(detectors.standard_deviation, &mut out);
-    apply_failure_percentage(detectors.failure, &mut out);
-    out
+    apply_standard_deviation(detectors.standard_deviation, &mut detection);
+    apply_failure_percentage(detectors.failure, &mut detection);
+    detection
 }
 
 /// Converts a consecutive-errors detector to its threshold and enforcement percentage.
 fn consecutive(errors: Option<Errors>) -> (Option<UInt32Value>, Option<UInt32Value>) {
     let count = errors.and_then(|errors| errors.consecutive);
     let enforcing = if errors.is_some() { ALWAYS } else { NEVER };
-    (count.and_then(wire::number), wire::number(enforcing))
+    (count.and_then(wire::uint32), wire::uint32(enforcing))
 }
 
 /// Applies the standard deviation detector.
@@ -153,33 +156,33 @@ fn consecutive(errors: Option<Errors>) -> (Option<UInt32Value>, Option<UInt32Val
 /// As in Kuma, enforcement for local errors stays unset when the detector is absent. Envoy then
 /// uses 100, which takes effect if local and external errors are split.
 /// [`apply_failure_percentage`] does the same, but there Envoy's default is 0.
-fn apply_standard_deviation(detector: Option<StandardDeviation>, out: &mut OutlierDetection) {
+fn apply_standard_deviation(detector: Option<StandardDeviation>, detection: &mut OutlierDetection) {
     let Some(detector) = detector else {
-        out.enforcing_success_rate = wire::number(NEVER);
+        detection.enforcing_success_rate = wire::uint32(NEVER);
         return;
     };
-    out.success_rate_request_volume = detector.request_volume.and_then(wire::number);
-    out.success_rate_minimum_hosts = detector.minimum_hosts.and_then(wire::number);
-    out.success_rate_stdev_factor = detector.factor.and_then(thousandths);
-    out.enforcing_success_rate = wire::number(ALWAYS);
-    out.enforcing_local_origin_success_rate = wire::number(ALWAYS);
+    detection.success_rate_request_volume = detector.request_volume.and_then(wire::uint32);
+    detection.success_rate_minimum_hosts = detector.minimum_hosts.and_then(wire::uint32);
+    detection.success_rate_stdev_factor = detector.factor.and_then(thousandths);
+    detection.enforcing_success_rate = wire::uint32(ALWAYS);
+    detection.enforcing_local_origin_success_rate = wire::uint32(ALWAYS);
 }
 
-fn apply_failure_percentage(detector: Option<Failure>, out: &mut OutlierDetection) {
+fn apply_failure_percentage(detector: Option<Failure>, detection: &mut OutlierDetection) {
     let Some(detector) = detector else {
-        out.enforcing_failure_percentage = wire::number(NEVER);
+        detection.enforcing_failure_percentage = wire::uint32(NEVER);
         return;
     };
-    out.failure_percentage_request_volume = detector.request_volume.and_then(wire::number);
-    out.failure_percentage_minimum_hosts = detector.minimum_hosts.and_then(wire::number);
-    out.failure_percentage_threshold = detector.threshold.and_then(percent);
-    out.enforcing_failure_percentage = wire::number(ALWAYS);
-    out.enforcing_failure_percentage_local_origin = wire::number(ALWAYS);
+    detection.failure_percentage_request_volume = detector.request_volume.and_then(wire::uint32);
+    detection.failure_percentage_minimum_hosts = detector.minimum_hosts.and_then(wire::uint32);
+    detection.failure_percentage_threshold = detector.threshold.and_then(percent);
+    detection.enforcing_failure_percentage = wire::uint32(ALWAYS);
+    detection.enforcing_failure_percentage_local_origin = wire::uint32(ALWAYS);
 }
 
 /// Clamps to 100 because Envoy rejects larger percentages.
 fn percent(value: u32) -> Option<UInt32Value> {
-    wire::number(value.min(100))
+    wire::uint32(value.min(100))
 }
 
 /// Converts a factor to thousandths, truncating. Returns `None` if the result is out of range, so
@@ -194,7 +197,7 @@ fn thousandths(factor: f64) -> Option<UInt32Value> {
     if !(0.0..=f64::from(u32::MAX)).contains(&thousandths) {
         return None;
     }
-    wire::number(thousandths as u32)
+    wire::uint32(thousandths as u32)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Converts durations in Kuma policies to durations that Envoy accepts.
 
-use prost_types::Duration as Given;
+use prost_types::Duration as PolicyDuration;
 
 use torii_proto::envoy::google::protobuf::Duration;
 
@@ -17,21 +17,21 @@ pub(super) const ZERO: Duration = Duration {
 
 /// Converts a duration, which may be zero. Returns `None` if Envoy would reject it (negative or
 /// over 292 years) or truncate it to zero (under 1 ms).
-pub(super) fn to_envoy(value: Given) -> Option<Duration> {
-    let Given { seconds, nanos } = value;
+pub(super) fn to_envoy(value: PolicyDuration) -> Option<Duration> {
+    let PolicyDuration { seconds, nanos } = value;
     let in_range = (0..MAX_SECONDS).contains(&seconds) && (0..1_000_000_000).contains(&nanos);
     let representable = seconds > 0 || nanos == 0 || nanos >= NANOS_PER_MILLI;
     (in_range && representable).then_some(Duration { seconds, nanos })
 }
 
 /// Converts a duration for a field in which Envoy rejects zero.
-pub(super) fn positive(value: Option<Given>) -> Option<Duration> {
+pub(super) fn positive(value: Option<PolicyDuration>) -> Option<Duration> {
     to_envoy(value?).filter(|duration| *duration != ZERO)
 }
 
 #[cfg(test)]
 mod tests {
-    use prost_types::Duration as Given;
+    use prost_types::Duration as PolicyDuration;
 
     use super::{ZERO, positive, to_envoy};
 
@@ -47,7 +47,7 @@ mod tests {
             (i64::MIN, i32::MIN),
         ] {
             assert_eq!(
-                to_envoy(Given { seconds, nanos }),
+                to_envoy(PolicyDuration { seconds, nanos }),
                 None,
                 "{seconds} {nanos}"
             );
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn valid_durations_are_unchanged() {
         for (seconds, nanos) in [(0, 1_000_000), (1, 1), (9_223_372_035, 999_999_999)] {
-            let value = Given { seconds, nanos };
+            let value = PolicyDuration { seconds, nanos };
             let duration = to_envoy(value).unwrap();
             assert_eq!((duration.seconds, duration.nanos), (seconds, nanos));
             assert_eq!(positive(Some(value)), Some(duration));
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn zero_is_valid_but_not_positive() {
-        let zero = Given::default();
+        let zero = PolicyDuration::default();
         assert_eq!(to_envoy(zero), Some(ZERO));
         assert_eq!(positive(Some(zero)), None);
     }

@@ -56,12 +56,22 @@ pub(crate) fn faults(spec: &FaultInjection) -> Result<Option<HttpFault>, String>
         return Ok(None);
     };
     let faults = HttpFault {
-        delay: conf.delay.as_ref().map(delay).transpose()?.flatten(),
-        abort: conf.abort.as_ref().map(abort).transpose()?.flatten(),
+        delay: conf
+            .delay
+            .as_ref()
+            .map(convert_delay)
+            .transpose()?
+            .flatten(),
+        abort: conf
+            .abort
+            .as_ref()
+            .map(convert_abort)
+            .transpose()?
+            .flatten(),
         response_rate_limit: conf
             .response_bandwidth
             .as_ref()
-            .map(bandwidth)
+            .map(convert_bandwidth)
             .transpose()?
             .flatten(),
         ..HttpFault::default()
@@ -69,7 +79,7 @@ pub(crate) fn faults(spec: &FaultInjection) -> Result<Option<HttpFault>, String>
     Ok((faults != HttpFault::default()).then_some(faults))
 }
 
-fn delay(delay: &Delay) -> Result<Option<FaultDelay>, String> {
+fn convert_delay(delay: &Delay) -> Result<Option<FaultDelay>, String> {
     let Some(value) = duration::positive(delay.value) else {
         return Err("conf.delay.value: must be between 1ms and 292 years".to_owned());
     };
@@ -79,7 +89,7 @@ fn delay(delay: &Delay) -> Result<Option<FaultDelay>, String> {
     }))
 }
 
-fn abort(abort: &Abort) -> Result<Option<FaultAbort>, String> {
+fn convert_abort(abort: &Abort) -> Result<Option<FaultAbort>, String> {
     let Some(status) = abort
         .http_status
         .filter(|status| (200..600).contains(status))
@@ -93,9 +103,9 @@ fn abort(abort: &Abort) -> Result<Option<FaultAbort>, String> {
     }))
 }
 
-fn bandwidth(bandwidth: &ResponseBandwidth) -> Result<Option<FaultRateLimit>, String> {
+fn convert_bandwidth(bandwidth: &ResponseBandwidth) -> Result<Option<FaultRateLimit>, String> {
     let limit = bandwidth.limit.as_deref().unwrap_or_default();
-    let Some(kbps) = kinds::FaultInjection::kbps(limit).filter(|kbps| *kbps > 0) else {
+    let Some(kbps) = kinds::FaultInjection::parse_kbps(limit).filter(|kbps| *kbps > 0) else {
         return Err(
             "conf.responseBandwidth.limit: must be a positive integer followed by kbps, mbps or gbps, e.g. 50 mbps"
                 .to_owned(),

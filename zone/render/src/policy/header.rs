@@ -21,7 +21,7 @@ pub(super) fn options<'a>(
 }
 
 fn option((name, value, append): Header<'_>) -> Option<HeaderValueOption> {
-    let value = format::value(value);
+    let value = format::escape_value(value);
     if filter::is_host(name)
         || filter::validate_header_name(name).is_err()
         || filter::validate_text(&value).is_err()

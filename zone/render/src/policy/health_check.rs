@@ -39,7 +39,7 @@ pub(crate) fn apply(spec: &HealthCheck, protocol: Protocol, cluster: &mut Cluste
     let Some(conf) = &spec.conf else {
         return;
     };
-    cluster.health_checks.extend(check(conf, protocol));
+    cluster.health_checks.extend(build_check(conf, protocol));
     // Otherwise Envoy keeps a removed endpoint for as long as it passes the check, and sends
     // requests to whichever workload reuses its address.
     cluster.ignore_health_on_host_removal = true;
@@ -53,7 +53,7 @@ pub(crate) fn apply(spec: &HealthCheck, protocol: Protocol, cluster: &mut Cluste
     }
     panic_threshold::set_default(cluster);
     if let Some(fail) = conf.fail_traffic_on_panic {
-        fail_on_panic(fail, common_lb_config(cluster));
+        set_fail_on_panic(fail, common_lb_config(cluster));
     }
 }
 
@@ -70,28 +70,28 @@ pub(crate) fn set_default_host(host: &str, cluster: &mut Cluster) {
     }
 }
 
-fn check(conf: &Conf, protocol: Protocol) -> Option<Check> {
+fn build_check(conf: &Conf, protocol: Protocol) -> Option<Check> {
     Some(Check {
         interval: Some(duration::positive(conf.interval)?),
         timeout: Some(duration::positive(conf.timeout)?),
         // With a threshold of zero, Envoy's counter would never match it.
-        unhealthy_threshold: wire::number(conf.unhealthy_threshold.max(1)),
-        healthy_threshold: wire::number(conf.healthy_threshold.max(1)),
+        unhealthy_threshold: wire::uint32(conf.unhealthy_threshold.max(1)),
+        healthy_threshold: wire::uint32(conf.healthy_threshold.max(1)),
         initial_jitter: duration::positive(conf.initial_jitter),
         interval_jitter: duration::positive(conf.interval_jitter),
         interval_jitter_percent: conf.interval_jitter_percent,
         no_traffic_interval: duration::positive(conf.no_traffic_interval),
-        event_logger: sink(&conf.event_log_path).into_iter().collect(),
+        event_logger: event_log_sink(&conf.event_log_path).into_iter().collect(),
         always_log_health_check_failures: conf.always_log_health_check_failures.unwrap_or(false),
         reuse_connection: conf.reuse_connection.map(|value| BoolValue { value }),
-        health_checker: Some(checker(conf, protocol)?),
+        health_checker: Some(select_checker(conf, protocol)?),
         ..Check::default()
     })
 }
 
 /// Selects the checker. `tcp` wins if an unvalidated policy also has `http`. With neither, the
 /// check only opens a connection.
-fn checker(conf: &Conf, protocol: Protocol) -> Option<HealthChecker> {
+fn select_checker(conf: &Conf, protocol: Protocol) -> Option<HealthChecker> {
     Some(match (&conf.tcp, &conf.http) {
         (Some(tcp), _) => HealthChecker::TcpHealthCheck(tcp_check(tcp)),
         (None, Some(http)) => HealthChecker::HttpHealthCheck(http_check(http, protocol)?),
@@ -173,7 +173,7 @@ fn http_check(http: &Http, protocol: Protocol) -> Option<HttpHealthCheck> {
 }
 
 /// Builds a file sink, which replaces the deprecated `event_log_path` field (gateway-xds §11.1).
-fn sink(path: &str) -> Option<TypedExtensionConfig> {
+fn event_log_sink(path: &str) -> Option<TypedExtensionConfig> {
     if path.is_empty() {
         return None;
     }
@@ -187,7 +187,7 @@ fn sink(path: &str) -> Option<TypedExtensionConfig> {
 }
 
 /// Sets `fail_traffic_on_panic`. Clusters with locality-weighted load balancing do not support it.
-fn fail_on_panic(fail: bool, lb_config: &mut CommonLbConfig) {
+fn set_fail_on_panic(fail: bool, lb_config: &mut CommonLbConfig) {
     match &mut lb_config.locality_config_specifier {
         Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(_)) => {}
         Some(LocalityConfigSpecifier::ZoneAwareLbConfig(zone_aware)) => {

@@ -21,7 +21,7 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::Type;
 
 use crate::resource::XdsSnapshot;
 
-use edit::Edit;
+use edit::SnapshotEditor;
 use effect::Effect;
 
 /// The import profile for builtin gateways.
@@ -79,7 +79,7 @@ pub(crate) fn apply(snapshot: &mut XdsSnapshot, template: &ProxyTemplate) -> Tem
     let Some(conf) = &template.conf else {
         return outcome;
     };
-    let mut edit = Edit::new(snapshot);
+    let mut edit = SnapshotEditor::new(snapshot);
     for (index, raw) in conf.resources.iter().enumerate() {
         if let Err(reason) = resource::add_raw(&mut edit, &raw.resource) {
             let field = format!("conf.resources[{index}].resource");
@@ -100,7 +100,10 @@ pub(crate) fn apply(snapshot: &mut XdsSnapshot, template: &ProxyTemplate) -> Tem
     outcome
 }
 
-fn modify(edit: &mut Edit<'_>, modification: &Modifications) -> Result<Effect, TemplateError> {
+fn modify(
+    edit: &mut SnapshotEditor<'_>,
+    modification: &Modifications,
+) -> Result<Effect, TemplateError> {
     macro_rules! change {
         ($member:literal, $function:path, $change:expr) => {{
             let change = $change;
@@ -130,7 +133,7 @@ fn unknown_operation(name: &str, supported: &str) -> TemplateError {
 }
 
 /// Returns the error for a value that cannot be parsed or applied.
-fn bad_value(reason: String) -> TemplateError {
+fn invalid_value(reason: String) -> TemplateError {
     ("value".to_owned(), reason)
 }
 

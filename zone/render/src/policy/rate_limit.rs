@@ -18,7 +18,7 @@ use crate::wire;
 /// Name of the HTTP filter, and the key of its per-route configuration.
 pub(crate) const FILTER: &str = "envoy.filters.http.local_ratelimit";
 /// Key for the RateLimit policy's name in a route's metadata, in the filter's namespace.
-pub(crate) const POLICY: &str = "policy";
+pub(crate) const POLICY_KEY: &str = "policy";
 
 /// Shortest fill interval that Envoy accepts (gateway-xds §11.2).
 const MIN_INTERVAL: Duration = Duration {
@@ -49,8 +49,8 @@ pub(crate) fn limit(spec: &RateLimit) -> Result<Option<LocalRateLimit>, String> 
     let on_rate_limit = http.on_rate_limit.as_ref();
     let limit = LocalRateLimit {
         stat_prefix: "rate_limit".to_owned(),
-        status: on_rate_limit.and_then(status),
-        token_bucket: Some(bucket(http)?),
+        status: on_rate_limit.and_then(response_status),
+        token_bucket: Some(token_bucket(http)?),
         // Otherwise gRPC calls would get UNAVAILABLE, which clients retry immediately.
         rate_limited_as_resource_exhausted: true,
         filter_enabled: Some(always("local_rate_limit_enabled")),
@@ -70,7 +70,7 @@ pub(crate) fn limit(spec: &RateLimit) -> Result<Option<LocalRateLimit>, String> 
     Ok(Some(limit))
 }
 
-fn bucket(http: &Http) -> Result<TokenBucket, String> {
+fn token_bucket(http: &Http) -> Result<TokenBucket, String> {
     if http.requests == 0 {
         return Err("conf.http.requests: must be greater than 0".to_owned());
     }
@@ -84,14 +84,14 @@ fn bucket(http: &Http) -> Result<TokenBucket, String> {
     };
     Ok(TokenBucket {
         max_tokens: http.requests,
-        tokens_per_fill: wire::number(http.requests),
+        tokens_per_fill: wire::uint32(http.requests),
         fill_interval: Some(interval),
     })
 }
 
 /// Returns the response status. Returns `None`, which selects Envoy's default of 429, if the status
 /// is unset or unknown to Envoy.
-fn status(on_rate_limit: &OnRateLimit) -> Option<HttpStatus> {
+fn response_status(on_rate_limit: &OnRateLimit) -> Option<HttpStatus> {
     let code = i32::try_from(on_rate_limit.status?).ok()?;
     let code = StatusCode::try_from(code).ok()?;
     (code != StatusCode::Empty).then_some(HttpStatus { code: code as i32 })

@@ -117,7 +117,7 @@ fn for_http(sections: &[&Http]) -> Option<Retries> {
     let by_method = explicit.is_none() && methods.is_none();
     // Status codes count as conditions, so ignore those of policies less specific than the one that
     // sets the conditions.
-    let last = explicit.as_ref().map_or(sections.len(), |(n, _)| n + 1);
+    let section_count = explicit.as_ref().map_or(sections.len(), |(n, _)| n + 1);
     let mut retry_on = match explicit {
         Some((_, conditions)) => conditions.join(","),
         None if by_method => RETRY_ON_UNSENT.to_owned(),
@@ -125,13 +125,13 @@ fn for_http(sections: &[&Http]) -> Option<Retries> {
     };
     let statuses = sections
         .iter()
-        .take(last)
+        .take(section_count)
         .map(|http| &http.retriable_status_codes)
         .find(|statuses| !statuses.is_empty());
     if statuses.is_some() && !retry_on.split(',').any(|on| on == RETRY_ON_STATUS_CODES) {
         retry_on = format!("{retry_on},{RETRY_ON_STATUS_CODES}");
     }
-    let tries = sections.iter().map(|http| RetrySettings {
+    let settings = sections.iter().map(|http| RetrySettings {
         retries: http.num_retries,
         per_try_timeout: http.per_try_timeout,
         back_off: http.back_off,
@@ -145,7 +145,7 @@ fn for_http(sections: &[&Http]) -> Option<Retries> {
                 .flatten()
                 .map(|method| method_matcher(*method))
                 .collect(),
-            ..policy(tries, retry_on)?
+            ..build_retry_policy(settings, retry_on)?
         },
     })
 }
@@ -159,7 +159,7 @@ fn http_conditions(http: &Http) -> Vec<String> {
     conditions
         .map(|on| match on {
             HttpRetryOn::All5xx => "5xx".to_owned(),
-            other => dashed(other.as_str_name()),
+            other => to_kebab_case(other.as_str_name()),
         })
         .collect()
 }
@@ -174,19 +174,21 @@ fn for_grpc(sections: &[&Grpc]) -> Option<Retries> {
             .retry_on
             .iter()
             .filter_map(|on| grpc::RetryOn::try_from(*on).ok());
-        let conditions: Vec<_> = conditions.map(|on| dashed(on.as_str_name())).collect();
+        let conditions: Vec<_> = conditions
+            .map(|on| to_kebab_case(on.as_str_name()))
+            .collect();
         (!conditions.is_empty()).then(|| format!("{},{RETRY_ON_UNSENT}", conditions.join(",")))
     };
     let retry_on = sections.iter().find_map(grpc_conditions);
-    let tries = sections.iter().map(|grpc| RetrySettings {
+    let settings = sections.iter().map(|grpc| RetrySettings {
         retries: grpc.num_retries,
         per_try_timeout: grpc.per_try_timeout,
         back_off: grpc.back_off,
     });
     Some(Retries {
         by_method: retry_on.is_none(),
-        policy: policy(
-            tries,
+        policy: build_retry_policy(
+            settings,
             retry_on.unwrap_or_else(|| RETRY_ON_UNSENT.to_owned()),
         )?,
     })
@@ -201,7 +203,10 @@ struct RetrySettings {
 
 /// Builds the retry policy. Returns `None` if there are no sections, or if the first section that
 /// sets the number of retries sets it to 0.
-fn policy(sections: impl Iterator<Item = RetrySettings>, retry_on: String) -> Option<RetryPolicy> {
+fn build_retry_policy(
+    sections: impl Iterator<Item = RetrySettings>,
+    retry_on: String,
+) -> Option<RetryPolicy> {
     let sections: Vec<RetrySettings> = sections.collect();
     let retries = sections.iter().find_map(|section| section.retries);
     if sections.is_empty() || retries == Some(0) {
@@ -212,7 +217,7 @@ fn policy(sections: impl Iterator<Item = RetrySettings>, retry_on: String) -> Op
         .find_map(|section| duration::to_envoy(section.per_try_timeout?));
     Some(RetryPolicy {
         retry_on,
-        num_retries: retries.and_then(wire::number),
+        num_retries: retries.and_then(wire::uint32),
         per_try_timeout: per_try_timeout
             .filter(|per_try_timeout| *per_try_timeout != duration::ZERO),
         retry_back_off: sections
@@ -238,7 +243,7 @@ fn previous_hosts_predicate() -> RetryHostPredicate {
 }
 
 /// Converts an enum name to Envoy's hyphenated form.
-fn dashed(name: &str) -> String {
+fn to_kebab_case(name: &str) -> String {
     name.replace('_', "-")
 }
 

@@ -30,13 +30,13 @@ impl Timeouts {
     /// Resolves the timeouts of a gateway. `policies` must be ordered from most to least specific.
     /// Each value comes from the first policy that sets it, or else from the defaults.
     pub(crate) fn for_gateway(policies: &[&Timeout], protocol: Protocol) -> Self {
-        Self::resolve(policies, defaults::TIMEOUTS, protocol)
+        Self::resolve(policies, defaults::DEFAULT_TIMEOUTS, protocol)
     }
 
     /// Resolves the timeouts of a sidecar, where only the connect timeout has a default.
     pub(crate) fn for_sidecar(policies: &[&Timeout], protocol: Protocol) -> Self {
         let connect_only = Conf {
-            connect_timeout: defaults::TIMEOUTS.connect_timeout,
+            connect_timeout: defaults::DEFAULT_TIMEOUTS.connect_timeout,
             ..Conf::default()
         };
         Self::resolve(policies, connect_only, protocol)

@@ -45,11 +45,11 @@ pub(crate) fn loop_error() -> String {
 /// A validated tracing backend.
 enum Backend<'a> {
     Zipkin(Zipkin<'a>),
-    Datadog(Host<'a>),
+    Datadog(CollectorAddress<'a>),
 }
 
 struct Zipkin<'a> {
-    collector: Host<'a>,
+    collector: CollectorAddress<'a>,
     tls: bool,
     /// URL path, including the query.
     path: &'a str,
@@ -59,12 +59,12 @@ struct Zipkin<'a> {
 }
 
 /// A collector's address.
-struct Host<'a> {
+struct CollectorAddress<'a> {
     /// Hostname or IP address, without IPv6 brackets.
     host: &'a str,
     port: u32,
     /// The URL authority, without user info.
-    text: &'a str,
+    host_port: &'a str,
 }
 
 /// Returns the backend that a TrafficTrace names, or the mesh's default backend. Returns `None` if
@@ -91,7 +91,7 @@ pub(crate) fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing
             wire::any(&ZipkinConfig {
                 collector_cluster,
                 collector_endpoint: zipkin.path.to_owned(),
-                collector_hostname: zipkin.collector.text.to_owned(),
+                collector_hostname: zipkin.collector.host_port.to_owned(),
                 collector_endpoint_version: zipkin.version as i32,
                 trace_id_128bit: zipkin.trace_id_128bit,
                 shared_span_context: zipkin.shared_span_context.map(|value| BoolValue { value }),
@@ -139,8 +139,8 @@ pub(crate) fn cluster(backend: &TracingBackend) -> Result<Cluster, String> {
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery as i32)),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
         alt_stat_name: name::stats_name(&name),
-        load_assignment: Some(assignment(&name, &collector)),
-        transport_socket: tls.then(|| socket(&collector, is_ip)),
+        load_assignment: Some(load_assignment(&name, &collector)),
+        transport_socket: tls.then(|| tls_socket(&collector, is_ip)),
         name,
         ..Cluster::default()
     };
@@ -172,7 +172,7 @@ pub(crate) fn span_service_name(
     direction: &str,
 ) -> String {
     let split = backend.r#type == "datadog"
-        && proto_struct::boolean(backend.conf.as_ref(), "splitService")
+        && proto_struct::get_bool(backend.conf.as_ref(), "splitService")
             .is_ok_and(|split| split == Some(true));
     if split {
         format!("{service}_{direction}")
@@ -211,7 +211,7 @@ fn parse_backend(backend: &TracingBackend) -> Result<Backend<'_>, String> {
 
 fn parse_zipkin(backend: &TracingBackend) -> Result<Zipkin<'_>, String> {
     let conf = backend.conf.as_ref();
-    let url = proto_struct::text(conf, "url")?;
+    let url = proto_struct::get_str(conf, "url")?;
     let invalid = |reason: &str| {
         Err(format!(
             "url: {reason}, e.g. http://zipkin.example.com:9411/api/v2/spans"
@@ -238,41 +238,45 @@ fn parse_zipkin(backend: &TracingBackend) -> Result<Zipkin<'_>, String> {
         collector,
         tls,
         path,
-        version: match proto_struct::text(conf, "apiVersion")? {
+        version: match proto_struct::get_str(conf, "apiVersion")? {
             "httpProto" => CollectorEndpointVersion::HttpProto,
             _ => CollectorEndpointVersion::HttpJson,
         },
-        trace_id_128bit: proto_struct::boolean(conf, "traceId128bit")?.unwrap_or_default(),
-        shared_span_context: proto_struct::boolean(conf, "sharedSpanContext")?,
+        trace_id_128bit: proto_struct::get_bool(conf, "traceId128bit")?.unwrap_or_default(),
+        shared_span_context: proto_struct::get_bool(conf, "sharedSpanContext")?,
     })
 }
 
-fn parse_datadog(backend: &TracingBackend) -> Result<Host<'_>, String> {
+fn parse_datadog(backend: &TracingBackend) -> Result<CollectorAddress<'_>, String> {
     let conf = backend.conf.as_ref();
-    let address = proto_struct::text(conf, "address")?;
-    let port = proto_struct::unsigned(conf, "port")?;
+    let address = proto_struct::get_str(conf, "address")?;
+    let port = proto_struct::get_u32(conf, "port")?;
     if !is_host(address) {
         return Err("address: must be an IP address or a DNS name".to_owned());
     }
     if !(1..=65_535).contains(&port) {
         return Err("port: must be in the range [1, 65535]".to_owned());
     }
-    Ok(Host {
+    Ok(CollectorAddress {
         host: address,
         port,
-        text: address,
+        host_port: address,
     })
 }
 
 /// Parses `host:port`, where an IPv6 host is in brackets.
-fn parse_host(text: &str) -> Option<Host<'_>> {
+fn parse_host(text: &str) -> Option<CollectorAddress<'_>> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
         Some(inner) => inner.strip_suffix(']').filter(|ipv6| ipv6.contains(':'))?,
         None => host,
     };
     let port: u32 = port.parse().ok()?;
-    (is_host(host) && (1..=65_535).contains(&port)).then_some(Host { host, port, text })
+    (is_host(host) && (1..=65_535).contains(&port)).then_some(CollectorAddress {
+        host,
+        port,
+        host_port: text,
+    })
 }
 
 fn is_host(host: &str) -> bool {
@@ -283,7 +287,7 @@ fn is_host(host: &str) -> bool {
             && !host.is_empty()
 }
 
-fn assignment(cluster: &str, collector: &Host<'_>) -> ClusterLoadAssignment {
+fn load_assignment(cluster: &str, collector: &CollectorAddress<'_>) -> ClusterLoadAssignment {
     let endpoint = Endpoint {
         address: Some(wire::address(collector.host, collector.port)),
         ..Endpoint::default()
@@ -303,7 +307,7 @@ fn assignment(cluster: &str, collector: &Host<'_>) -> ClusterLoadAssignment {
 
 /// Builds the TLS transport socket for a collector. As in Kuma, the certificate is not verified
 /// because a backend cannot specify a CA.
-fn socket(collector: &Host<'_>, is_ip: bool) -> TransportSocket {
+fn tls_socket(collector: &CollectorAddress<'_>, is_ip: bool) -> TransportSocket {
     let context = UpstreamTlsContext {
         sni: if is_ip {
             String::new()

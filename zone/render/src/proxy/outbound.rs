@@ -38,7 +38,7 @@ pub(crate) struct OutboundParams<'a> {
     /// The proxy's service name.
     service: &'a str,
     /// Value of the tags header that identifies the proxy.
-    tags: String,
+    tags_header: String,
     tracer: Option<Tracer<'a>>,
     features: &'a DataplaneFeatures,
     dataplane: &'a ResourceKey,
@@ -75,7 +75,7 @@ pub(super) fn render_keys(
     features: &DataplaneFeatures,
     keys: &BTreeSet<OutboundKey>,
 ) -> Vec<RenderedOutbound> {
-    let dataplane = dataplane(view);
+    let dataplane = dataplane_key(view);
     let tag_sets = view.proxy.tag_sets();
     let client = OutboundParams::new(
         view,
@@ -96,7 +96,7 @@ pub(super) fn assignments<'a>(
     features: &DataplaneFeatures,
     keys: &'a BTreeSet<OutboundKey>,
 ) -> Option<Vec<(&'a OutboundKey, XdsResource)>> {
-    let dataplane = dataplane(view);
+    let dataplane = dataplane_key(view);
     let tag_sets = view.proxy.tag_sets();
     let client = OutboundParams::new(view, &tag_sets, (None, features), &dataplane)?;
     let mut assignments_by_key = Vec::new();
@@ -160,7 +160,7 @@ pub(super) fn dns_table_resource(
 }
 
 /// Returns the key of the proxy's Dataplane.
-pub(super) fn dataplane(view: &SidecarView) -> ResourceKey {
+pub(super) fn dataplane_key(view: &SidecarView) -> ResourceKey {
     ResourceKey::of::<kinds::Dataplane>(&view.proxy.id.mesh, &view.proxy.id.name)
 }
 
@@ -181,7 +181,7 @@ impl<'a> OutboundParams<'a> {
                 proxy: tag_sets,
             },
             service: services.min().map_or("", String::as_str),
-            tags: tags_header(tag_sets),
+            tags_header: tags_header(tag_sets),
             view,
             client,
             tracer,
@@ -212,7 +212,7 @@ impl<'a> OutboundParams<'a> {
         let (mut resources, mut report, mut has_endpoints) =
             (Vec::new(), RenderDiagnostics::default(), true);
         self.for_each_listener(key, |outbound| {
-            let target = self.target(outbound, &mut report);
+            let target = self.resolve_target(outbound, &mut report);
             for weighted in target.iter().flat_map(OutboundTarget::destinations) {
                 let Some((upstream, info)) = self.destination_info(weighted) else {
                     continue;
@@ -270,14 +270,14 @@ impl<'a> OutboundParams<'a> {
 
     /// Resolves the destinations of an outbound and reports invalid rules. Returns `None` if its
     /// TrafficRoute has no default destination.
-    pub(crate) fn target(
+    pub(crate) fn resolve_target(
         &self,
         outbound: ServedOutbound<'_>,
         report: &mut RenderDiagnostics,
     ) -> Option<OutboundTarget<'a>> {
         let route = self.route(outbound.service);
         let mut target = OutboundTarget::resolve(route.map(|route| &route.spec), outbound.tags);
-        let name = outbound.listener();
+        let name = outbound.listener_name();
         if let Some(route) = route {
             let location = DiagnosticLocation {
                 xds_name: &name,
@@ -311,7 +311,7 @@ impl<'a> OutboundParams<'a> {
     }
 
     fn render_listener(&self, outbound: ServedOutbound<'_>, rendered: &mut RenderedOutbound) {
-        let Some(target) = self.target(outbound, &mut rendered.report) else {
+        let Some(target) = self.resolve_target(outbound, &mut rendered.report) else {
             return;
         };
         let services = target.destinations().map(WeightedDestination::service);
@@ -339,24 +339,24 @@ impl<'a> OutboundParams<'a> {
                 self.add_cluster(built, weighted, outbound, rendered);
             }
         }
-        let limited = external && protocol.is_http();
+        let is_rate_limited = external && protocol.is_http();
         let timeouts = self.policies.layers::<Timeout>(outbound.service);
-        let traffic = OutboundSettings {
+        let settings = OutboundSettings {
             protocol,
             timeouts: Timeouts::for_sidecar(&timeouts, protocol),
             retries: self.policies.layers::<Retry>(outbound.service),
-            limit: limited
+            limit: is_rate_limited
                 .then(|| self.external_rate_limit(outbound, &mut rendered.report))
                 .flatten(),
-            log: self.log(outbound, protocol, &mut rendered.report),
+            log: self.build_access_log(outbound, protocol, &mut rendered.report),
             tracing: protocol
                 .is_http()
                 .then(|| self.tracing_settings(outbound))
                 .flatten(),
-            tags: &self.tags,
+            tags_header: &self.tags_header,
             external,
         };
-        let resource = listener::build(outbound, &target, &traffic);
+        let resource = listener::build(outbound, &target, &settings);
         rendered.resources.push((TypeUrl::Listener, resource));
     }
 
@@ -378,7 +378,7 @@ impl<'a> OutboundParams<'a> {
             return;
         };
         let location = DiagnosticLocation {
-            xds_name: &outbound.listener(),
+            xds_name: &outbound.listener_name(),
             resource: self.dataplane,
         };
         let service = weighted.service();
@@ -437,7 +437,7 @@ impl<'a> OutboundParams<'a> {
         let limit = rate_limit::per_route(&policy.spec);
         limit.unwrap_or_else(|reason| {
             let location = DiagnosticLocation {
-                xds_name: &outbound.listener(),
+                xds_name: &outbound.listener_name(),
                 resource: &policy.key,
             };
             report.error(location, "conf", reason);
@@ -450,7 +450,7 @@ impl<'a> OutboundParams<'a> {
         self.tracer?.settings(self.service, &direction)
     }
 
-    fn log(
+    fn build_access_log(
         &self,
         outbound: ServedOutbound<'_>,
         protocol: Protocol,
@@ -501,5 +501,5 @@ fn tags_header(tag_sets: &[&Tags]) -> String {
         // Writing to a string cannot fail.
         let _ = write!(text, "&{key}={}&", values.join(","));
     }
-    format::literal(&text)
+    format::escape_literal(&text)
 }

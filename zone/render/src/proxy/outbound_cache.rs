@@ -89,7 +89,7 @@ pub(crate) struct OutboundCache {
     /// [`Self::finish`].
     by_service: Vec<(Arc<str>, OutboundKey)>,
     /// The owner of each resource that is or was defined by several outbounds.
-    shared: BTreeMap<(TypeUrl, String), OutboundKey>,
+    shared_owners: BTreeMap<(TypeUrl, String), OutboundKey>,
     /// Reference count of each dependency.
     dependency_counts: BTreeMap<Dependency, usize>,
     /// Diagnostics of the outbounds that have any.
@@ -114,13 +114,13 @@ impl OutboundCache {
             .extend(services.map(|service| (service, key.clone())));
         for (type_url, resource) in rendered.resources {
             if let Some(before) = snapshot.insert(type_url, resource) {
-                self.shared
+                self.shared_owners
                     .insert((type_url, before.name.clone()), key.clone());
             }
         }
     }
 
-    /// Records a new outbound without updating [`Self::shared`]. Returns `false` if it has a
+    /// Records a new outbound without updating [`Self::shared_owners`]. Returns `false` if it has a
     /// dependency that no other outbound has.
     pub(crate) fn track(&mut self, key: &OutboundKey, rendered: &RenderedOutbound) -> bool {
         self.len += 1;
@@ -137,8 +137,8 @@ impl OutboundCache {
         })
     }
 
-    /// Removes an outbound without updating [`Self::shared`]. Returns `false` if it was the last
-    /// user of a dependency.
+    /// Removes an outbound without updating [`Self::shared_owners`]. Returns `false` if it was the
+    /// last user of a dependency.
     pub(crate) fn untrack(&mut self, key: &OutboundKey, rendered: &RenderedOutbound) -> bool {
         self.len -= 1;
         self.diagnostics.remove(key);
@@ -158,15 +158,15 @@ impl OutboundCache {
     /// Returns the owner of a resource that several outbounds define or defined. Returns `None` if
     /// at most one outbound ever defined it, or none does now.
     pub(crate) fn owner(&self, type_url: TypeUrl, name: &str) -> Option<&OutboundKey> {
-        self.shared.get(&(type_url, name.to_owned()))
+        self.shared_owners.get(&(type_url, name.to_owned()))
     }
 
     /// Sets the owner of a resource. `None` means that no outbound defines it now.
     pub(crate) fn set_owner(&mut self, type_url: TypeUrl, name: &str, owner: Option<OutboundKey>) {
         let key = (type_url, name.to_owned());
         match owner {
-            Some(owner) => self.shared.insert(key, owner),
-            None => self.shared.remove(&key),
+            Some(owner) => self.shared_owners.insert(key, owner),
+            None => self.shared_owners.remove(&key),
         };
     }
 

@@ -82,9 +82,9 @@ impl SharedResources {
 pub struct GroupRenderer {
     view: Option<Arc<GatewayGroupView>>,
     /// Keyed by route configuration name, which includes the gateway name and the port.
-    tables: BTreeMap<String, CachedRouteTable>,
+    route_tables: BTreeMap<String, CachedRouteTable>,
     /// Keyed by listener group name.
-    targets: BTreeMap<String, CachedTcpTarget>,
+    tcp_targets: BTreeMap<String, CachedTcpTarget>,
     clusters: ClusterCache,
     certificates: CertificateCache,
     snapshot: XdsSnapshot,
@@ -161,7 +161,7 @@ impl GroupRenderer {
         let mut secrets = BTreeMap::new();
         for port in &ports {
             let limit = port.connection_limit;
-            plan.limits
+            plan.connection_limits
                 .extend((limit > 0).then(|| (port.name.clone(), limit)));
             let planned = self.plan_port(view, port, &changes, &mut secrets, &mut report);
             plan.ports.extend(planned);
@@ -182,7 +182,7 @@ impl GroupRenderer {
         );
         self.update_tracing_cluster(view, trace, &mut report);
         ineffective::report(view, &mut report);
-        self.report(&ports, &mut report);
+        self.report_cached_diagnostics(&ports, &mut report);
         let (errors, notes) = report.finish();
         let rate_limits = RateLimitFilters::new(view);
         let (last, last_rate_limits) = self
@@ -265,8 +265,8 @@ impl GroupRenderer {
                     .map(|group| (&*group.routes, port.is_http()))
             })
             .collect();
-        let tables = self.tables.keys().map(|name| (&**name, true));
-        let targets = self.targets.keys().map(|name| (&**name, false));
+        let tables = self.route_tables.keys().map(|name| (&**name, true));
+        let targets = self.tcp_targets.keys().map(|name| (&**name, false));
         let stale: Vec<String> = tables
             .chain(targets)
             .filter(|group| !active.contains(group))
@@ -279,11 +279,11 @@ impl GroupRenderer {
 
     /// Removes all cached state of a listener group.
     fn remove_group(&mut self, group: &str) {
-        if let Some(table) = self.tables.remove(group) {
+        if let Some(table) = self.route_tables.remove(group) {
             self.snapshot.remove(TypeUrl::Route, group);
             table.release_clusters(&mut self.clusters);
         }
-        if let Some(target) = self.targets.remove(group) {
+        if let Some(target) = self.tcp_targets.remove(group) {
             target.release_clusters(&mut self.clusters);
         }
     }
@@ -323,9 +323,13 @@ impl GroupRenderer {
         }
     }
 
-    fn report(&self, ports: &[ListenerPort<'_>], report: &mut RenderDiagnostics) {
+    fn report_cached_diagnostics(
+        &self,
+        ports: &[ListenerPort<'_>],
+        report: &mut RenderDiagnostics,
+    ) {
         self.clusters.report(report);
-        for (name, table) in &self.tables {
+        for (name, table) in &self.route_tables {
             table.report(name, &self.clusters, report);
         }
         if self.clusters.any_without_endpoints() {

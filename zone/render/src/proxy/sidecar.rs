@@ -68,7 +68,7 @@ impl RenderedSidecar {
     ) -> Self {
         let mut report = RenderDiagnostics::default();
         let mut snapshot = XdsSnapshot::new();
-        let key = outbound::dataplane(view);
+        let key = outbound::dataplane_key(view);
         let tracer = Tracer::for_sidecar(view);
         add_inbounds(view, tracer, &key, &mut snapshot, &mut report);
         let outbounds =
@@ -124,7 +124,7 @@ fn add_inbounds(
     for inbound in &inbounds {
         let security = InboundSecurity {
             mesh: &view.mesh.name,
-            security: MtlsMode::for_mesh(&view.mesh.spec),
+            mtls_mode: MtlsMode::for_mesh(&view.mesh.spec),
             permission: policy::for_inbound(view.policies(), inbound.tags),
         };
         let rules = rules::rules(view, tracer, inbound, report);
@@ -154,14 +154,16 @@ fn tracing_cluster(
             None
         }
         Ok(cluster) => {
-            let traced = |listener: &Arc<XdsResource>| {
+            let references_collector = |listener: &Arc<XdsResource>| {
                 listener
                     .clusters
                     .iter()
                     .any(|referenced| **referenced == *name)
             };
-            let any = snapshot.of_type(TypeUrl::Listener).any(traced);
-            any.then(|| XdsResource::new(name.as_str(), &cluster))
+            let is_referenced = snapshot
+                .of_type(TypeUrl::Listener)
+                .any(references_collector);
+            is_referenced.then(|| XdsResource::new(name.as_str(), &cluster))
         }
     }
 }

@@ -110,7 +110,10 @@ fn listens_on_ipv6(listener: &Listener) -> bool {
 }
 
 fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str, ipv6: bool) {
-    let key_template = format!("{}%REQ(:AUTHORITY)%", format::value(&scope_key(table, "")));
+    let key_template = format!(
+        "{}%REQ(:AUTHORITY)%",
+        format::escape_value(&scope_key(table, ""))
+    );
     let set_key = HeaderMutation {
         action: Some(MutationAction::Append(route::header(
             SCOPE_KEY_HEADER,
@@ -182,7 +185,7 @@ fn fallback_filter(key: &str, ipv6: bool) -> IpTagging {
     let all_addresses = ["0.0.0.0"].into_iter().chain(ipv6.then_some("::"));
     let all_addresses = all_addresses.map(|prefix| CidrRange {
         address_prefix: prefix.to_owned(),
-        prefix_len: wire::number(0),
+        prefix_len: wire::uint32(0),
     });
     IpTagging {
         ip_tags: vec![IpTag {

@@ -75,7 +75,9 @@ impl SplitRouteTable {
             unclaimed.retain(|cluster| table.resource.clusters.binary_search(cluster).is_err());
             self.tables.insert(first.clone(), table);
         }
-        let clusters = common.iter().flat_map(|host| clusters(host, original));
+        let clusters = common
+            .iter()
+            .flat_map(|host| referenced_clusters(host, original));
         // Clusters that no host refers to are attributed to the common route configuration.
         let clusters: BTreeSet<Arc<str>> = clusters.chain(unclaimed.into_iter().cloned()).collect();
         let reused = previous.remove(ANY_HOST).filter(|table| {
@@ -117,10 +119,10 @@ impl Table {
         body.extend_from_slice(&suffix);
         body.extend_from_slice(&extra_fields.encode_to_vec());
         let resource = XdsResource::from_body(name, Bytes::from(body))
-            .with_clusters(clusters(&host, original))
+            .with_clusters(referenced_clusters(&host, original))
             .with_extensions(original.extensions.iter().cloned());
         Self {
-            scopes: scopes(original, &resource.name, domains),
+            scopes: build_scopes(original, &resource.name, domains),
             hosts: vec![host],
             resource: Arc::new(resource),
         }
@@ -147,7 +149,7 @@ impl Table {
             .with_clusters(clusters)
             .with_extensions(original.extensions.iter().cloned());
         Self {
-            scopes: scopes(original, &resource.name, &[ANY_HOST.to_owned()]),
+            scopes: build_scopes(original, &resource.name, &[ANY_HOST.to_owned()]),
             hosts,
             resource: Arc::new(resource),
         }
@@ -188,7 +190,7 @@ fn virtual_host_suffix() -> Vec<u8> {
     .encode_to_vec()
 }
 
-fn scopes(original: &XdsResource, table: &str, hosts: &[String]) -> Vec<Arc<XdsResource>> {
+fn build_scopes(original: &XdsResource, table: &str, hosts: &[String]) -> Vec<Arc<XdsResource>> {
     let scopes = hosts.iter().map(|host| {
         let key = scope_key(&original.name, &host.to_ascii_lowercase());
         let scope = ScopedRouteConfiguration {
@@ -232,7 +234,7 @@ fn domains(host: &Bytes) -> Vec<String> {
 }
 
 /// Returns the clusters of `original` that this virtual host refers to.
-fn clusters(host: &Bytes, original: &XdsResource) -> Vec<Arc<str>> {
+fn referenced_clusters(host: &Bytes, original: &XdsResource) -> Vec<Arc<str>> {
     let Ok(host) = VirtualHost::decode(host.clone()) else {
         return original.clusters.clone();
     };

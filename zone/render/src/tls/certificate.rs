@@ -298,8 +298,8 @@ fn key_matches(leaf: &X509Certificate<'_>, key: &PublicKey) -> bool {
             Ok(LeafKey::EC(point)),
             PublicKey::Ec {
                 curve,
-                uncompressed: long,
-                compressed: short,
+                uncompressed,
+                compressed,
             },
         ) => {
             let leaf_curve = subject
@@ -308,7 +308,8 @@ fn key_matches(leaf: &X509Certificate<'_>, key: &PublicKey) -> bool {
                 .as_ref()
                 .and_then(|parameters| Oid::try_from(parameters).ok());
             leaf_curve.is_some_and(|oid| oid.to_id_string() == curve.to_string())
-                && (point.data() == long.as_slice() || point.data() == short.as_slice())
+                && (point.data() == uncompressed.as_slice()
+                    || point.data() == compressed.as_slice())
         }
         _ => false,
     }

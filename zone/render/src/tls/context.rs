@@ -67,7 +67,7 @@ pub fn downstream(certificates: &[SecretName], http: bool) -> Result<TlsSocket, 
     let mut configs: Vec<SdsSecretConfig> = Vec::new();
     for name in certificates {
         if !configs.iter().any(|config| config.name == name.as_str()) {
-            configs.push(sds(name));
+            configs.push(sds_secret_config(name));
         }
     }
     let context = DownstreamTlsContext {
@@ -96,7 +96,11 @@ pub fn cross_mesh(mesh: &str) -> TlsSocket {
 /// (mesh-traffic §1.7).
 pub fn downstream_mesh(mesh: &str) -> TlsSocket {
     let prefix = MatchPattern::Prefix(format!("spiffe://{mesh}/"));
-    mesh_server_socket(mesh, SecretName::ca(mesh), vec![san(SanType::Uri, prefix)])
+    mesh_server_socket(
+        mesh,
+        SecretName::ca(mesh),
+        vec![san_matcher(SanType::Uri, prefix)],
+    )
 }
 
 fn mesh_server_socket(mesh: &str, ca: SecretName, peers: Vec<SubjectAltNameMatcher>) -> TlsSocket {
@@ -124,7 +128,7 @@ pub fn upstream_mesh(
     let peer = if through_egress { ZONE_EGRESS } else { service };
     let peer = MatchPattern::Exact(format!("spiffe://{mesh}/{peer}"));
     let (identity, ca) = (SecretName::identity(own_mesh), SecretName::ca(mesh));
-    let mut common = mesh_context(&identity, &ca, vec![san(SanType::Uri, peer)]);
+    let mut common = mesh_context(&identity, &ca, vec![san_matcher(SanType::Uri, peer)]);
     common.alpn_protocols = vec![MESH_ALPN.to_owned()];
     let context = UpstreamTlsContext {
         common_tls_context: Some(common),
@@ -134,11 +138,11 @@ pub fn upstream_mesh(
     Ok(socket(&context, [identity, ca]))
 }
 
-/// Builds the socket of a tunnel acceptor, which accepts only the peer with this public key. `key`
-/// is the base64 SHA-256 hash of the key's SPKI.
-pub fn tunnel_server(key: &str) -> TlsSocket {
+/// Builds the socket of a tunnel acceptor, which accepts only the peer with this public key.
+/// `spki_hash` is the base64 SHA-256 hash of the key's SPKI.
+pub fn tunnel_server(spki_hash: &str) -> TlsSocket {
     let context = DownstreamTlsContext {
-        common_tls_context: Some(tunnel_context(key)),
+        common_tls_context: Some(tunnel_context(spki_hash)),
         require_client_certificate: Some(BoolValue { value: true }),
         ..DownstreamTlsContext::default()
     };
@@ -147,9 +151,9 @@ pub fn tunnel_server(key: &str) -> TlsSocket {
 
 /// Builds the socket of a tunnel initiator, which sends `id` as the SNI and accepts only the peer
 /// with this public key.
-pub fn tunnel_client(key: &str, id: &str) -> TlsSocket {
+pub fn tunnel_client(spki_hash: &str, id: &str) -> TlsSocket {
     let context = UpstreamTlsContext {
-        common_tls_context: Some(tunnel_context(key)),
+        common_tls_context: Some(tunnel_context(spki_hash)),
         sni: id.to_owned(),
         ..UpstreamTlsContext::default()
     };
@@ -158,9 +162,9 @@ pub fn tunnel_client(key: &str, id: &str) -> TlsSocket {
 
 /// Pins the peer's public key, because zones share no CA. The keys come from the ZoneIngresses that
 /// the global control plane syncs between zones.
-fn tunnel_context(key: &str) -> CommonTlsContext {
+fn tunnel_context(spki_hash: &str) -> CommonTlsContext {
     let validation = CertificateValidationContext {
-        verify_certificate_spki: vec![key.to_owned()],
+        verify_certificate_spki: vec![spki_hash.to_owned()],
         ..CertificateValidationContext::default()
     };
     CommonTlsContext {
@@ -169,7 +173,7 @@ fn tunnel_context(key: &str) -> CommonTlsContext {
             tls_maximum_protocol_version: TlsProtocol::TlSv13 as i32,
             ..TlsParameters::default()
         }),
-        tls_certificate_sds_secret_configs: vec![sds(&SecretName::tunnel())],
+        tls_certificate_sds_secret_configs: vec![sds_secret_config(&SecretName::tunnel())],
         validation_context_type: Some(ValidationContextType::ValidationContext(validation)),
         ..CommonTlsContext::default()
     }
@@ -186,11 +190,11 @@ fn mesh_context(
             match_typed_subject_alt_names: peers,
             ..CertificateValidationContext::default()
         }),
-        validation_context_sds_secret_config: Some(sds(ca)),
+        validation_context_sds_secret_config: Some(sds_secret_config(ca)),
         ..CombinedCertificateValidationContext::default()
     };
     CommonTlsContext {
-        tls_certificate_sds_secret_configs: vec![sds(identity)],
+        tls_certificate_sds_secret_configs: vec![sds_secret_config(identity)],
         validation_context_type: Some(ValidationContextType::CombinedValidationContext(validation)),
         ..CommonTlsContext::default()
     }
@@ -217,17 +221,17 @@ pub struct ExternalTls<'a> {
 #[derive(Clone, Copy)]
 pub enum Pem<'a> {
     /// The resolved data.
-    Given(&'a [u8]),
+    Data(&'a [u8]),
     /// A secret that is not available in offline rendering and is replaced by a placeholder.
-    Absent,
+    Unavailable,
 }
 
 impl std::fmt::Debug for Pem<'_> {
     /// Omits the data, which can be a private key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Given(_) => "Given",
-            Self::Absent => "Absent",
+            Self::Data(_) => "Data",
+            Self::Unavailable => "Unavailable",
         })
     }
 }
@@ -263,13 +267,13 @@ pub fn upstream_external(tls: &ExternalTls<'_>) -> Result<TransportSocket, (&'st
     let validation = validation_context(tls, server.unwrap_or(tls.host))?;
     let client = match tls.client {
         None => None,
-        Some((Pem::Given(certificate), Pem::Given(key))) => {
+        Some((Pem::Data(certificate), Pem::Data(key))) => {
             Some(ServerCertificate::parse_client(certificate, key)?)
         }
         Some(_) => Some(ServerCertificate::placeholder("of the client")),
     };
     let common = CommonTlsContext {
-        tls_certificates: client.iter().map(inline).collect(),
+        tls_certificates: client.iter().map(inline_certificate).collect(),
         validation_context_type: validation.map(ValidationContextType::ValidationContext),
         ..CommonTlsContext::default()
     };
@@ -290,8 +294,8 @@ fn validation_context(
 ) -> Result<Option<CertificateValidationContext>, (&'static str, String)> {
     let ca = match tls.ca {
         None => return Ok(None),
-        Some(Pem::Given(ca)) => CaBundle::parse(ca).map_err(|reason| ("caCert", reason))?,
-        Some(Pem::Absent) => CaBundle::placeholder(),
+        Some(Pem::Data(ca)) => CaBundle::parse(ca).map_err(|reason| ("caCert", reason))?,
+        Some(Pem::Unavailable) => CaBundle::placeholder(),
     };
     let types: &[SanType] = if tls.skip_hostname_verification {
         &[]
@@ -300,18 +304,20 @@ fn validation_context(
     };
     let names = types
         .iter()
-        .map(|san_type| san(*san_type, MatchPattern::Exact(name.to_owned())));
+        .map(|san_type| san_matcher(*san_type, MatchPattern::Exact(name.to_owned())));
     Ok(Some(CertificateValidationContext {
-        trusted_ca: secret::source(Specifier::InlineString(ca.as_str().to_owned())),
+        trusted_ca: secret::data_source(Specifier::InlineString(ca.as_str().to_owned())),
         match_typed_subject_alt_names: names.collect(),
         ..CertificateValidationContext::default()
     }))
 }
 
-fn inline(certificate: &ServerCertificate) -> TlsCertificate {
+fn inline_certificate(certificate: &ServerCertificate) -> TlsCertificate {
     TlsCertificate {
-        certificate_chain: secret::source(Specifier::InlineString(certificate.chain.clone())),
-        private_key: secret::source(Specifier::InlineString(certificate.key.expose().to_owned())),
+        certificate_chain: secret::data_source(Specifier::InlineString(certificate.chain.clone())),
+        private_key: secret::data_source(Specifier::InlineString(
+            certificate.key.expose().to_owned(),
+        )),
         ..TlsCertificate::default()
     }
 }
@@ -335,7 +341,7 @@ pub fn socket_match(host: &str, tags: &Tags, socket: &TransportSocket) -> Vec<u8
     body
 }
 
-fn san(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
+fn san_matcher(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
     SubjectAltNameMatcher {
         san_type: san_type as i32,
         matcher: Some(StringMatcher {
@@ -346,7 +352,7 @@ fn san(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
     }
 }
 
-fn sds(name: &SecretName) -> SdsSecretConfig {
+fn sds_secret_config(name: &SecretName) -> SdsSecretConfig {
     SdsSecretConfig {
         name: name.as_str().to_owned(),
         sds_config: Some(wire::ads()),

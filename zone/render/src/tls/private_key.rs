@@ -47,7 +47,7 @@ pub(super) enum PublicKey {
 /// it.
 pub(super) fn parse(der: &[u8]) -> Result<PrivateKey, String> {
     let (label, public) = if let Ok(info) = PrivateKeyInfoRef::try_from(der) {
-        ("PRIVATE KEY", pkcs8(info)?)
+        ("PRIVATE KEY", pkcs8_public_key(info)?)
     } else if pkcs1::RsaPrivateKeyRef::try_from(der).is_ok() {
         let key = rsa::PrivateKey::from_pkcs1_der(der).map_err(|_| INCONSISTENT_KEY_ERROR)?;
         ("RSA PRIVATE KEY", rsa_public_key(&key)?)
@@ -67,7 +67,7 @@ pub(super) fn parse(der: &[u8]) -> Result<PrivateKey, String> {
 
 const INCONSISTENT_KEY_ERROR: &str = "invalid private key: its components are inconsistent";
 
-fn pkcs8(info: PrivateKeyInfoRef<'_>) -> Result<PublicKey, String> {
+fn pkcs8_public_key(info: PrivateKeyInfoRef<'_>) -> Result<PublicKey, String> {
     match info.algorithm.oid {
         RSA => {
             rsa_public_key(&rsa::PrivateKey::try_from(info).map_err(|_| INCONSISTENT_KEY_ERROR)?)
@@ -106,9 +106,9 @@ fn ec_public_key(
     let curve = curve
         .ok_or_else(|| format!("the ECDSA key has no named curve: {SUPPORTED_CURVES_HINT}"))?;
     let (uncompressed, compressed) = match curve {
-        P256 => point::<NistP256>(key)?,
-        P384 => point::<NistP384>(key)?,
-        P521 => point::<NistP521>(key)?,
+        P256 => public_point::<NistP256>(key)?,
+        P384 => public_point::<NistP384>(key)?,
+        P521 => public_point::<NistP521>(key)?,
         other => {
             return Err(format!(
                 "the ECDSA key uses a curve that Envoy does not support ({other}): {SUPPORTED_CURVES_HINT}"
@@ -126,7 +126,7 @@ const SUPPORTED_CURVES_HINT: &str = "use P-256, P-384 or P-521";
 
 /// Returns the public point in uncompressed and compressed form. Fails if the key embeds a
 /// different public point.
-fn point<C>(key: EcPrivateKey<'_>) -> Result<(Vec<u8>, Vec<u8>), String>
+fn public_point<C>(key: EcPrivateKey<'_>) -> Result<(Vec<u8>, Vec<u8>), String>
 where
     C: AssociatedOid + CurveArithmetic + ValidatePublicKey,
     FieldBytesSize<C>: ModulusSize,

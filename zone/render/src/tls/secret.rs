@@ -109,7 +109,7 @@ fn inline_name(
 
 /// Builds the secret of a listener certificate.
 pub fn server(name: &SecretName, certificate: &ServerCertificate) -> XdsResource {
-    let text = |text: &str| source(Specifier::InlineString(text.to_owned()));
+    let text = |text: &str| data_source(Specifier::InlineString(text.to_owned()));
     to_resource(
         name,
         Type::TlsCertificate(TlsCertificate {
@@ -131,7 +131,7 @@ pub fn tunnel(chain: &str, key: &SecretString) -> XdsResource {
 }
 
 fn certificate_secret(name: &SecretName, chain: &str, key: &SecretString) -> XdsResource {
-    let bytes = |text: &str| source(Specifier::InlineBytes(text.as_bytes().to_vec()));
+    let bytes = |text: &str| data_source(Specifier::InlineBytes(text.as_bytes().to_vec()));
     to_resource(
         name,
         Type::TlsCertificate(TlsCertificate {
@@ -150,12 +150,12 @@ pub fn ca(mesh: &str, bundle: &CaBundle) -> XdsResource {
 /// Builds the secret of the combined CA bundle: the other meshes ordered by name, then the proxy's
 /// own mesh (gateway-xds §7.2).
 pub fn ca_of_all_meshes<'a>(
-    others: impl IntoIterator<Item = &'a CaBundle>,
-    own: &'a CaBundle,
+    other_mesh_cas: impl IntoIterator<Item = &'a CaBundle>,
+    own_mesh_ca: &'a CaBundle,
 ) -> XdsResource {
     trust_bundle(
         &SecretName::ca_of_all_meshes(),
-        others.into_iter().chain([own]),
+        other_mesh_cas.into_iter().chain([own_mesh_ca]),
     )
 }
 
@@ -167,14 +167,14 @@ pub(crate) fn trust_bundle<'a>(
     to_resource(
         name,
         Type::ValidationContext(CertificateValidationContext {
-            trusted_ca: source(Specifier::InlineBytes(texts.join("\n").into_bytes())),
+            trusted_ca: data_source(Specifier::InlineBytes(texts.join("\n").into_bytes())),
             ..CertificateValidationContext::default()
         }),
     )
 }
 
 /// Builds an inline data source.
-pub(super) fn source(specifier: Specifier) -> Option<DataSource> {
+pub(super) fn data_source(specifier: Specifier) -> Option<DataSource> {
     Some(DataSource {
         specifier: Some(specifier),
         ..DataSource::default()

@@ -24,7 +24,7 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::context::{HANDSHAKE_TIMEOUT_MILLIS, tunnel_server};
 use crate::tls::inspector::tls_inspector;
 use crate::tunnel::message::{ReverseConnectionClusterConfig, ReverseTunnel, Validation};
-use crate::tunnel::{PING_INTERVAL_MILLIS, base_cluster, http2, no_idle_timeout};
+use crate::tunnel::{PING_INTERVAL_MILLIS, base_cluster, http2_options, no_idle_timeout};
 use crate::upstream::cluster::BUFFER_LIMIT;
 use crate::upstream::name;
 use crate::wire;
@@ -66,7 +66,7 @@ fn base_listener(proxy: &ZoneProxy, prefix: &str, port: u32) -> Listener {
         name: format!("{prefix}:{}:{port}", proxy.address),
         address: Some(wire::address(&proxy.address, port)),
         traffic_direction: TrafficDirection::Inbound as i32,
-        per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         ..Listener::default()
     }
 }
@@ -74,7 +74,7 @@ fn base_listener(proxy: &ZoneProxy, prefix: &str, port: u32) -> Listener {
 /// Builds the filter chain that accepts the tunnels of one initiator. The name that an initiator
 /// claims is authenticated only by its key, so each name has its own chain.
 fn tunnel_chain(initiator: &InitiatorIngress) -> (FilterChain, Vec<std::sync::Arc<str>>) {
-    let tls = tunnel_server(&initiator.key);
+    let tls = tunnel_server(&initiator.key_hash);
     let filter = ReverseTunnel {
         ping_interval: wire::millis(PING_INTERVAL_MILLIS),
         validation: Some(Validation {
@@ -110,7 +110,7 @@ fn reverse_cluster(name: &str, id: &str) -> XdsResource {
         common_http_protocol_options: no_idle_timeout(),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
             ExplicitHttpConfig {
-                protocol_config: Some(ProtocolConfig::Http2ProtocolOptions(http2())),
+                protocol_config: Some(ProtocolConfig::Http2ProtocolOptions(http2_options())),
             },
         )),
         ..HttpProtocolOptions::default()

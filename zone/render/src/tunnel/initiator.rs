@@ -32,7 +32,7 @@ use torii_proto::envoy::google::protobuf::Duration;
 
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::context::tunnel_client;
-use crate::tunnel::{http2, no_idle_timeout, single_endpoint_cluster};
+use crate::tunnel::{http2_options, no_idle_timeout, single_endpoint_cluster};
 use crate::wire;
 
 /// Number of tunnels that each Envoy worker opens. Every worker of the acceptor needs its own,
@@ -60,7 +60,7 @@ pub(super) fn add(
         Ok(_) => DiscoveryType::Static,
         Err(_) => DiscoveryType::StrictDns,
     };
-    let tls = tunnel_client(&acceptor.key, id);
+    let tls = tunnel_client(&acceptor.key_hash, id);
     let mut cluster = single_endpoint_cluster(
         &name,
         discovery_type,
@@ -99,7 +99,7 @@ pub(super) fn add(
         filter_chains: vec![FilterChain {
             filters: vec![Filter {
                 name: "envoy.filters.network.http_connection_manager".to_owned(),
-                config_type: Some(ConfigType::TypedConfig(wire::any(&manager()))),
+                config_type: Some(ConfigType::TypedConfig(wire::any(&connection_manager()))),
             }],
             ..FilterChain::default()
         }],
@@ -112,7 +112,7 @@ pub(super) fn add(
 
 /// Builds the HTTP connection manager that terminates a tunnel's CONNECT streams and forwards all
 /// of them to the local ingress listener, regardless of their authority.
-fn manager() -> HttpConnectionManager {
+fn connection_manager() -> HttpConnectionManager {
     let route = Route {
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::ConnectMatcher(ConnectMatcher::default())),
@@ -134,7 +134,7 @@ fn manager() -> HttpConnectionManager {
         stat_prefix: "tunnel".to_owned(),
         codec_type: CodecType::Http2 as i32,
         common_http_protocol_options: no_idle_timeout(),
-        http2_protocol_options: Some(http2()),
+        http2_protocol_options: Some(http2_options()),
         stream_idle_timeout: Some(Duration::default()),
         upgrade_configs: vec![UpgradeConfig {
             upgrade_type: CONNECT.to_owned(),

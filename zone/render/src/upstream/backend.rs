@@ -73,7 +73,7 @@ impl<'a> ServiceInfo<'a> {
         let local = self.service.filter(|service| service.inbound_count > 0);
         let local = local.map(|service| service.protocol);
         let remote = self.remote.map(RemoteService::protocol);
-        let external = self.matched(destination).into_iter();
+        let external = self.matching_externals(destination).into_iter();
         let external = external.map(|entry| Protocol::parse(entry.tags.get(PROTOCOL)?));
         let mut all: Vec<_> = local.into_iter().chain(remote).chain(external).collect();
         if all.is_empty() {
@@ -83,7 +83,10 @@ impl<'a> ServiceInfo<'a> {
     }
 
     /// Returns the ExternalServices that have all tags of the destination.
-    pub(crate) fn matched(&self, destination: &Tags) -> Vec<&'a Arc<IndexedExternalService>> {
+    pub(crate) fn matching_externals(
+        &self,
+        destination: &Tags,
+    ) -> Vec<&'a Arc<IndexedExternalService>> {
         let all = self.external.into_iter().flat_map(|entry| &entry.services);
         all.filter(|entry| match_rank(destination, &entry.tags).is_some())
             .collect()
@@ -105,7 +108,7 @@ pub(crate) fn external_host<'a>(
     destination: &Tags,
     rewrite_host: bool,
 ) -> Option<&'a str> {
-    let matched = ServiceInfo::lookup(upstream, destination).matched(destination);
+    let matched = ServiceInfo::lookup(upstream, destination).matching_externals(destination);
     let rewritten = match destination_info(upstream, destination).kind {
         UpstreamKind::Mesh => false,
         UpstreamKind::External => rewrite_host,
@@ -120,7 +123,7 @@ pub(crate) fn external_host<'a>(
 /// Returns how a destination is reached and which protocol it uses.
 pub(crate) fn destination_info(upstream: &UpstreamView, destination: &Tags) -> DestinationInfo {
     let info = ServiceInfo::lookup(upstream, destination);
-    let matched = info.matched(destination);
+    let matched = info.matching_externals(destination);
     let kind = upstream_kind(upstream, info, !matched.is_empty());
     let tagged = destination
         .get(PROTOCOL)

@@ -140,7 +140,7 @@ pub(crate) fn addresses<'a>(
             endpoints.collect()
         }
         UpstreamKind::External => {
-            let matched = service_info.matched(destination).into_iter();
+            let matched = service_info.matching_externals(destination).into_iter();
             let endpoints = matched.map(|external| ClusterEndpoint {
                 address: external.address.clone(),
                 tags: &external.tags,
@@ -223,7 +223,9 @@ fn external_cluster(
 ) -> Option<ClusterResources> {
     let mut addresses = Vec::new();
     let mut sockets = Vec::new();
-    for service in ServiceInfo::lookup(upstream, spec.destination).matched(spec.destination) {
+    for service in
+        ServiceInfo::lookup(upstream, spec.destination).matching_externals(spec.destination)
+    {
         let location = DiagnosticLocation {
             xds_name: spec.name,
             resource: &service.key,
@@ -275,7 +277,7 @@ fn external_cluster(
         health_check::set_default_host(name::trim_trailing_dot(first.host), &mut cluster);
     }
     let mut body = cluster.encode_to_vec();
-    let assignment = endpoint::inline(spec.service(), &addresses);
+    let assignment = endpoint::encode_inline(spec.service(), &addresses);
     wire::append(&mut body, LOAD_ASSIGNMENT, &assignment);
     for socket in sockets {
         wire::append(&mut body, context::SOCKET_MATCHES_FIELD, &socket);
@@ -373,7 +375,9 @@ fn tls_socket(
     secret: &dyn Fn(&str) -> Result<SourceContents, String>,
 ) -> Result<TransportSocket, (&'static str, String)> {
     let load = |field: &'static str, source: &Option<DataSource>| {
-        let loaded = source.as_ref().map(|source| load(source, secret));
+        let loaded = source
+            .as_ref()
+            .map(|source| load_data_source(source, secret));
         loaded.transpose().map_err(|reason| (field, reason))
     };
     let ca = load("caCert", &tls.ca_cert)?;
@@ -383,20 +387,20 @@ fn tls_socket(
         host: name::trim_trailing_dot(host),
         server_name: tls.server_name.as_deref(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
-        ca: ca.as_ref().map(pem),
+        ca: ca.as_ref().map(to_pem),
         client: certificate
             .as_ref()
             .zip(key.as_ref())
-            .map(|(certificate, key)| (pem(certificate), pem(key))),
+            .map(|(certificate, key)| (to_pem(certificate), to_pem(key))),
         skip_hostname_verification: tls.skip_hostname_verification,
     })
 }
 
-fn pem(loaded: &SourceContents) -> Pem<'_> {
-    loaded.as_deref().map_or(Pem::Absent, Pem::Given)
+fn to_pem(loaded: &SourceContents) -> Pem<'_> {
+    loaded.as_deref().map_or(Pem::Unavailable, Pem::Data)
 }
 
-fn load(
+fn load_data_source(
     source: &DataSource,
     secret: &dyn Fn(&str) -> Result<SourceContents, String>,
 ) -> Result<SourceContents, String> {
@@ -417,16 +421,16 @@ fn base_cluster(spec: ClusterSpec<'_>) -> Cluster {
     let protocol = spec.protocol();
     let (policy_source, destination) = (spec.policy_source, spec.destination);
     let timeouts = policy_source.timeouts(destination, protocol);
-    let statistics = name::stats_name(service);
+    let stats_name = name::stats_name(service);
     let mut cluster = Cluster {
         name: spec.name.to_owned(),
         connect_timeout: Some(timeouts.connect),
-        per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         upstream_connection_options: Some(tcp_keepalive()),
-        alt_stat_name: if statistics == service {
+        alt_stat_name: if stats_name == service {
             String::new()
         } else {
-            statistics
+            stats_name
         },
         ..Cluster::default()
     };
@@ -456,9 +460,9 @@ fn base_cluster(spec: ClusterSpec<'_>) -> Cluster {
 pub(crate) fn tcp_keepalive() -> UpstreamConnectionOptions {
     UpstreamConnectionOptions {
         tcp_keepalive: Some(TcpKeepalive {
-            keepalive_time: wire::number(60),
-            keepalive_interval: wire::number(10),
-            keepalive_probes: wire::number(3),
+            keepalive_time: wire::uint32(60),
+            keepalive_interval: wire::uint32(10),
+            keepalive_probes: wire::uint32(3),
         }),
         ..UpstreamConnectionOptions::default()
     }
@@ -471,9 +475,9 @@ fn protocol_options(protocol: Protocol, timeouts: Timeouts) -> Option<HttpProtoc
         Protocol::Http => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
         Protocol::Http2 | Protocol::Grpc => {
             ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions {
-                max_concurrent_streams: wire::number(MAX_CONCURRENT_STREAMS),
-                initial_stream_window_size: wire::number(STREAM_WINDOW),
-                initial_connection_window_size: wire::number(CONNECTION_WINDOW),
+                max_concurrent_streams: wire::uint32(MAX_CONCURRENT_STREAMS),
+                initial_stream_window_size: wire::uint32(STREAM_WINDOW),
+                initial_connection_window_size: wire::uint32(CONNECTION_WINDOW),
                 ..Http2ProtocolOptions::default()
             })
         }

@@ -60,7 +60,7 @@ impl<'a> Address<'a> {
     }
 
     /// Encodes the endpoint's metadata: its tags without the service tag, plus `extra_metadata`.
-    pub(crate) fn metadata(&self) -> Vec<u8> {
+    pub(crate) fn encode_metadata(&self) -> Vec<u8> {
         let tags = self.tags.iter().filter(|(key, _)| *key != SERVICE);
         let fields: BTreeMap<&str, Kind> = tags
             .chain(self.extra_metadata)
@@ -93,17 +93,17 @@ pub(crate) fn load_assignment(
     }
     let groups = groups
         .into_iter()
-        .map(|((priority, zone), addresses)| group(priority, zone, &addresses));
-    XdsResource::from_body(cluster, Bytes::from(assignment(cluster, groups)))
+        .map(|((priority, zone), addresses)| encode_locality(priority, zone, &addresses));
+    XdsResource::from_body(cluster, Bytes::from(encode_assignment(cluster, groups)))
 }
 
 /// Encodes a load assignment without localities, for inlining in a cluster.
-pub(crate) fn inline(name: &str, addresses: &[Address<'_>]) -> Vec<u8> {
+pub(crate) fn encode_inline(name: &str, addresses: &[Address<'_>]) -> Vec<u8> {
     let addresses: Vec<_> = addresses.iter().collect();
-    assignment(name, [group(0, None, &addresses)].into_iter())
+    encode_assignment(name, [encode_locality(0, None, &addresses)].into_iter())
 }
 
-fn assignment(name: &str, groups: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
+fn encode_assignment(name: &str, groups: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
     let mut body = ClusterLoadAssignment {
         cluster_name: name.to_owned(),
         ..ClusterLoadAssignment::default()
@@ -115,7 +115,7 @@ fn assignment(name: &str, groups: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
     body
 }
 
-fn group(priority: u32, zone: Option<&str>, addresses: &[&Address<'_>]) -> Vec<u8> {
+fn encode_locality(priority: u32, zone: Option<&str>, addresses: &[&Address<'_>]) -> Vec<u8> {
     let mut group = LocalityLbEndpoints {
         locality: zone.map(|zone| Locality {
             zone: zone.to_owned(),
@@ -126,17 +126,17 @@ fn group(priority: u32, zone: Option<&str>, addresses: &[&Address<'_>]) -> Vec<u
     }
     .encode_to_vec();
     for address in addresses {
-        wire::append(&mut group, LB_ENDPOINTS, &lb_endpoint(address));
+        wire::append(&mut group, LB_ENDPOINTS, &encode_lb_endpoint(address));
     }
     group
 }
 
-fn lb_endpoint(address: &Address<'_>) -> Vec<u8> {
+fn encode_lb_endpoint(address: &Address<'_>) -> Vec<u8> {
     // For automatic host rewrite, Envoy uses the address unless the endpoint has a hostname.
     let hostname =
         Some(name::trim_trailing_dot(address.host)).filter(|trimmed| *trimmed != address.host);
     let mut body = LbEndpoint {
-        load_balancing_weight: wire::number(address.weight),
+        load_balancing_weight: wire::uint32(address.weight),
         host_identifier: Some(HostIdentifier::Endpoint(EnvoyEndpoint {
             address: Some(wire::address(address.host, address.port)),
             hostname: hostname.unwrap_or_default().to_owned(),
@@ -145,13 +145,17 @@ fn lb_endpoint(address: &Address<'_>) -> Vec<u8> {
         ..LbEndpoint::default()
     }
     .encode_to_vec();
-    let tags = address.metadata();
+    let tags = address.encode_metadata();
     if !tags.is_empty() {
         let metadata = [
             ("envoy.lb", tags.clone()),
             ("envoy.transport_socket_match", tags),
         ];
-        wire::append(&mut body, METADATA, &wire::map(FILTER_METADATA, metadata));
+        wire::append(
+            &mut body,
+            METADATA,
+            &wire::encode_map(FILTER_METADATA, metadata),
+        );
     }
     body
 }

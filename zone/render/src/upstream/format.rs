@@ -16,7 +16,7 @@ const WITH_ARGUMENT: [&str; 3] = ["ENVIRONMENT", "QUERY_PARAM", WITHOUT_LENGTH];
 const WITHOUT_LENGTH: &str = "UPSTREAM_METADATA";
 
 /// Escapes a header value. Valid operators and `%%` are kept, and every other `%` is doubled.
-pub(crate) fn value(text: &str) -> String {
+pub(crate) fn escape_value(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('%') {
@@ -41,7 +41,7 @@ pub(crate) fn value(text: &str) -> String {
 }
 
 /// Escapes every `%`, so that Envoy treats the whole text as a literal.
-pub(crate) fn literal(text: &str) -> String {
+pub(crate) fn escape_literal(text: &str) -> String {
     text.replace('%', "%%")
 }
 
@@ -60,8 +60,8 @@ fn is_valid(operator: &Operator<'_>) -> bool {
 mod tests {
     use serde_json::json;
 
+    use super::escape_value;
     use super::names::PLAIN;
-    use super::value;
     use crate::policy::envoy_validate;
 
     /// Strings that only look like operators. Any of them, unescaped, makes Envoy reject the whole
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn percent_sign_outside_operator_is_doubled() {
         for text in INVALID_OPERATORS {
-            assert_eq!(value(text), text.replace('%', "%%"));
+            assert_eq!(escape_value(text), text.replace('%', "%%"));
         }
         for (input, expected) in [
             ("100%", "100%%"),
@@ -113,7 +113,7 @@ mod tests {
             // An operator after a lone percent sign.
             ("5% %PROTOCOL%", "5%% %PROTOCOL%"),
         ] {
-            assert_eq!(value(input), expected);
+            assert_eq!(escape_value(input), expected);
         }
     }
 
@@ -122,7 +122,7 @@ mod tests {
         let plain = PLAIN.iter().map(|name| format!("%{name}%"));
         let others = WITH_ARGUMENTS.map(str::to_owned);
         for text in plain.chain(others) {
-            assert_eq!(value(&text), text);
+            assert_eq!(escape_value(&text), text);
         }
     }
 
@@ -134,7 +134,7 @@ mod tests {
             .chain(INVALID_OPERATORS)
             .map(str::to_owned);
         let headers = plain.chain(others).map(|text| {
-            json!({ "header": { "key": "x-a", "value": value(&text) }, "keepEmptyValue": true })
+            json!({ "header": { "key": "x-a", "value": escape_value(&text) }, "keepEmptyValue": true })
         });
         let headers: Vec<_> = headers.collect();
         let mut listener = envoy_validate::http_listener(json!({}));

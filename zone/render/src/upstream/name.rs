@@ -52,9 +52,9 @@ fn may_collide(service: &str) -> bool {
 
 /// Returns the service of a cluster: the cluster name without its hash suffix.
 pub fn service_of_cluster(cluster: &str) -> &str {
-    let digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    let is_hex_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     match cluster.rsplit_once('-') {
-        Some((service, hash)) if hash.len() == 16 && hash.bytes().all(digit) => service,
+        Some((service, hash)) if hash.len() == 16 && hash.bytes().all(is_hex_digit) => service,
         _ => cluster,
     }
 }
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(normalize_host("FOO.com").as_deref(), Some("foo.com"));
         assert_eq!(normalize_host("").as_deref(), Some("*"));
         assert_eq!(normalize_host("localhost").as_deref(), Some("localhost"));
-        for bad in [
+        for invalid in [
             "a..b",
             "*foo.com",
             "foo.*",
@@ -212,7 +212,7 @@ mod tests {
             "*.",
             "ä.de",
         ] {
-            assert_eq!(normalize_host(bad), None, "{bad}");
+            assert_eq!(normalize_host(invalid), None, "{invalid}");
         }
     }
 }

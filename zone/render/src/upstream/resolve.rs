@@ -63,7 +63,7 @@ fn local_endpoints<'a>(
     let ready = ready.iter().filter(|endpoint| matches_tags(&endpoint.tags));
     let validator = EndpointValidator {
         local_addresses: &upstream.local_addresses,
-        cluster: cluster,
+        cluster,
     };
     let found = ready.filter_map(|endpoint| {
         let address = Address {
@@ -92,16 +92,16 @@ fn remote_endpoints<'a>(
     report: &mut RenderDiagnostics,
 ) -> Vec<Address<'a>> {
     let remote_service = info.remote.filter(|_| upstream.mesh.mtls().is_some());
-    let remotes = remote_service.map_or(&[][..], |elsewhere| &elsewhere.remotes);
+    let remotes = remote_service.map_or(&[][..], |service| &service.remotes);
     let remotes = remotes.iter().filter(|remote| matches_tags(&remote.tags));
     if upstream.mesh.uses_zone_egress() {
         return remotes
-            .flat_map(|remote| egresses(upstream, &remote.tags))
+            .flat_map(|remote| egress_endpoints(upstream, &remote.tags))
             .collect();
     }
     let validator = EndpointValidator {
         local_addresses: &upstream.local_addresses,
-        cluster: cluster,
+        cluster,
     };
     let found = remotes.filter_map(|remote| {
         let address = Address {
@@ -126,14 +126,14 @@ fn through_egress<'a>(
     destination: &Tags,
     info: ServiceInfo<'a>,
 ) -> Vec<Address<'a>> {
-    let externals = info.matched(destination).into_iter();
+    let externals = info.matching_externals(destination).into_iter();
     externals
-        .flat_map(|external| egresses(upstream, &external.tags))
+        .flat_map(|external| egress_endpoints(upstream, &external.tags))
         .collect()
 }
 
 /// Returns one endpoint with these tags for each egress of the zone.
-fn egresses<'a>(
+fn egress_endpoints<'a>(
     upstream: &'a UpstreamView,
     tags: &'a CompactMap,
 ) -> impl Iterator<Item = Address<'a>> {

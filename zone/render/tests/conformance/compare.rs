@@ -12,7 +12,7 @@ use crate::echo;
 use crate::fixture::Backends;
 
 /// Headers that Envoy sets itself, and the header that identifies the matched rule.
-const NOT_COMPARED: [&str; 3] = ["host", "x-forwarded-proto", "x-route"];
+const IGNORED_HEADERS: [&str; 3] = ["host", "x-forwarded-proto", "x-route"];
 
 /// Returns a description of each difference.
 pub(crate) fn differences(
@@ -67,14 +67,19 @@ fn compare_local_reply(expected: &LocalReply, actual: &Response, diffs: &mut Vec
         actual.headers.get("location"),
         diffs,
     );
-    let page = actual.body.contains("This is a Kuma MeshGateway");
-    let head = actual
+    let is_gateway_page = actual.body.contains("This is a Kuma MeshGateway");
+    let is_head_response = actual
         .headers
         .get("content-length")
         .is_some_and(|length| length != "0")
         && actual.body.is_empty();
-    if !head {
-        compare_field("page", expected.by == ResponseSource::Gateway, page, diffs);
+    if !is_head_response {
+        compare_field(
+            "page",
+            expected.by == ResponseSource::Gateway,
+            is_gateway_page,
+            diffs,
+        );
     }
     compare_field("backend", None, actual.headers.get("x-echo-backend"), diffs);
     compare_response_edits(&expected.response_edits, &BTreeMap::new(), actual, diffs);
@@ -162,7 +167,7 @@ fn compare_request_headers(
     let names: BTreeSet<String> = sent.chain(edited).collect();
     for name in names
         .iter()
-        .filter(|name| !NOT_COMPARED.contains(&name.as_str()))
+        .filter(|name| !IGNORED_HEADERS.contains(&name.as_str()))
     {
         let lines = expected.headers.iter().filter(|line| line.name == *name);
         let expected_lines: Vec<&str> = lines.map(|line| line.value.as_str()).collect();

@@ -66,26 +66,28 @@ fn bootstrap(gateways: &[XdsSnapshot]) -> Value {
     let mut listeners = Vec::new();
     let mut clusters = Vec::new();
     for snapshot in gateways {
-        let routes = of_type(snapshot, TypeUrl::Route);
-        let endpoints = of_type(snapshot, TypeUrl::Endpoint);
-        let secrets = of_type(snapshot, TypeUrl::Secret);
-        let scopes = of_type(snapshot, TypeUrl::ScopedRoute);
-        let extensions = of_type(snapshot, TypeUrl::ExtensionConfig);
+        let routes = resources_as_json(snapshot, TypeUrl::Route);
+        let endpoints = resources_as_json(snapshot, TypeUrl::Endpoint);
+        let secrets = resources_as_json(snapshot, TypeUrl::Secret);
+        let scopes = resources_as_json(snapshot, TypeUrl::ScopedRoute);
+        let extensions = resources_as_json(snapshot, TypeUrl::ExtensionConfig);
         listeners.extend(
-            of_type(snapshot, TypeUrl::Listener)
+            resources_as_json(snapshot, TypeUrl::Listener)
                 .into_iter()
                 .map(|(_, item)| with_extensions(item, &extensions))
-                .map(|item| inline(item, &routes, &scopes, &secrets)),
+                .map(|item| inline_routes_and_certificates(item, &routes, &scopes, &secrets)),
         );
-        clusters.extend(of_type(snapshot, TypeUrl::Cluster).into_iter().map(
-            |(name, mut cluster)| {
-                let fields = cluster.as_object_mut().unwrap();
-                fields.remove("edsClusterConfig").unwrap();
-                fields.insert("type".to_owned(), json!("STATIC"));
-                fields.insert("loadAssignment".to_owned(), endpoints[&name].clone());
-                cluster
-            },
-        ));
+        clusters.extend(
+            resources_as_json(snapshot, TypeUrl::Cluster)
+                .into_iter()
+                .map(|(name, mut cluster)| {
+                    let fields = cluster.as_object_mut().unwrap();
+                    fields.remove("edsClusterConfig").unwrap();
+                    fields.insert("type".to_owned(), json!("STATIC"));
+                    fields.insert("loadAssignment".to_owned(), endpoints[&name].clone());
+                    cluster
+                }),
+        );
     }
     json!({
         "node": { "id": "test", "cluster": "test" },
@@ -116,7 +118,7 @@ fn with_extensions(mut listener: Value, extensions: &Map<String, Value>) -> Valu
 }
 
 /// Inlines route configurations and certificates where they are referenced.
-fn inline(
+fn inline_routes_and_certificates(
     mut listener: Value,
     routes: &Map<String, Value>,
     scopes: &Map<String, Value>,
@@ -166,7 +168,7 @@ fn with_route_config(scope: &Value, routes: &Map<String, Value>) -> Value {
     scope
 }
 
-fn of_type(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, Value> {
+fn resources_as_json(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, Value> {
     let resources = snapshot.of_type(type_url).map(|resource| {
         let json = descriptor::to_json(type_url.as_str(), &resource.body).unwrap();
         (resource.name.clone(), json)

@@ -11,7 +11,7 @@ use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Revision, Stamp};
 
-use crate::seed::Seed;
+use crate::seed::SeededRng;
 use crate::{echo, tls};
 
 pub(crate) const HTTPS_PORT: u16 = 8443;
@@ -81,7 +81,7 @@ const NEW_PATHS: [&str; 8] = [
     "/a",
     "/new/deep",
 ];
-const EDITED: [&str; 8] = [
+const EDITED_HEADERS: [&str; 8] = [
     "x-a",
     "X-B",
     "x-new",
@@ -170,11 +170,11 @@ pub(crate) fn address(number: usize) -> Ipv4Addr {
     Ipv4Addr::new(127, network, high, low + 1)
 }
 
-/// Generates a gateway from `seed`. `number` distinguishes the gateways in one Envoy.
-pub(crate) fn gateway(seed: &mut Seed, number: usize, backends: &Backends) -> Gateway {
+/// Generates a random gateway. `number` distinguishes the gateways in one Envoy.
+pub(crate) fn gateway(rng: &mut SeededRng, number: usize, backends: &Backends) -> Gateway {
     let address = address(number);
     let service = format!("gw-{number}");
-    let ports = match seed.below(10) {
+    let ports = match rng.below(10) {
         0..5 => vec![8080],
         5..7 => vec![8080, 8081],
         _ => vec![8080, HTTPS_PORT],
@@ -185,18 +185,18 @@ pub(crate) fn gateway(seed: &mut Seed, number: usize, backends: &Backends) -> Ga
             "type": "BUILTIN", "tags": { "kuma.io/service": service },
         } },
     })];
-    documents.push(mesh_gateway(seed, number, &service, &ports));
-    let routes = seed.between(1, 5);
-    documents.extend((0..routes).map(|n| route(seed, n, number, &service)));
+    documents.push(mesh_gateway(rng, number, &service, &ports));
+    let routes = rng.between(1, 5);
+    documents.extend((0..routes).map(|n| route(rng, n, number, &service)));
     // The older of two equal matches wins, so use mixed ages with some ties.
-    let ages: Vec<u64> = documents.iter().map(|_| seed.below(3) as u64).collect();
+    let created_revisions: Vec<u64> = documents.iter().map(|_| rng.below(3) as u64).collect();
     let mut index = Index::new("");
     let all = backends
         .0
         .iter()
         .map(|item| (item, 0))
-        .chain(documents.iter().zip(ages));
-    let all = all.map(|(document, age)| resource(document, age));
+        .chain(documents.iter().zip(created_revisions));
+    let all = all.map(|(document, created_revision)| resource(document, created_revision));
     index.apply(
         all.map(|item| (item.key.clone(), Some(item)))
             .collect::<Vec<_>>(),
@@ -213,14 +213,14 @@ pub(crate) fn gateway(seed: &mut Seed, number: usize, backends: &Backends) -> Ga
     }
 }
 
-/// Parses a document into a resource created at revision `age`.
-pub(crate) fn resource(document: &Value, age: u64) -> Arc<Resource> {
+/// Parses a document into a resource created at `created_revision`.
+pub(crate) fn resource(document: &Value, created_revision: u64) -> Arc<Resource> {
     let parsed = universal::parse(&document.to_string(), "generated")
         .unwrap_or_else(|error| panic!("{error}: {document:#}"))
         .remove(0)
         .resource;
     let created = Stamp {
-        revision: Revision(age),
+        revision: Revision(created_revision),
         time: Timestamp::UNIX_EPOCH,
     };
     Arc::new(Resource {
@@ -232,15 +232,15 @@ pub(crate) fn resource(document: &Value, age: u64) -> Arc<Resource> {
     })
 }
 
-fn mesh_gateway(seed: &mut Seed, number: usize, service: &str, ports: &[u16]) -> Value {
+fn mesh_gateway(rng: &mut SeededRng, number: usize, service: &str, ports: &[u16]) -> Value {
     let mut listeners = Vec::new();
     for port in ports {
-        let mut hostnames = seed.pick_many(&HOSTS[..7], 1, 4);
+        let mut hostnames = rng.pick_many(&HOSTS[..7], 1, 4);
         hostnames.sort_unstable();
         hostnames.dedup();
         for hostname in hostnames {
-            let tags = if seed.percent(30) {
-                json!({ "side": seed.pick(&["in", "out"]) })
+            let tags = if rng.percent(30) {
+                json!({ "side": rng.pick(&["in", "out"]) })
             } else {
                 json!({})
             };
@@ -261,20 +261,20 @@ fn mesh_gateway(seed: &mut Seed, number: usize, service: &str, ports: &[u16]) ->
     })
 }
 
-fn route(seed: &mut Seed, n: usize, number: usize, service: &str) -> Value {
+fn route(rng: &mut SeededRng, n: usize, number: usize, service: &str) -> Value {
     let name = format!("r{n}-{number}");
     let mut selector = json!({ "kuma.io/service": service });
-    if seed.percent(15) {
-        selector["side"] = json!(seed.pick(&["in", "out"]));
+    if rng.percent(15) {
+        selector["side"] = json!(rng.pick(&["in", "out"]));
     }
-    let hostnames = if seed.percent(50) {
+    let hostnames = if rng.percent(50) {
         Vec::new()
     } else {
-        seed.pick_many(&HOSTS[1..], 1, 3)
+        rng.pick_many(&HOSTS[1..], 1, 3)
     };
-    let rules = seed.between(1, 4);
+    let rules = rng.between(1, 4);
     let rules: Vec<Value> = (0..rules)
-        .map(|rule| self::rule(seed, &format!("{name}/{rule}")))
+        .map(|rule| self::rule(rng, &format!("{name}/{rule}")))
         .collect();
     json!({
         "type": "MeshGatewayRoute", "mesh": "default", "name": name,
@@ -283,112 +283,111 @@ fn route(seed: &mut Seed, n: usize, number: usize, service: &str) -> Value {
     })
 }
 
-fn rule(seed: &mut Seed, label: &str) -> Value {
-    let matches = seed.between(1, 3);
-    let matches: Vec<Value> = (0..matches).map(|_| r#match(seed)).collect();
+fn rule(rng: &mut SeededRng, label: &str) -> Value {
+    let matches = rng.between(1, 3);
+    let matches: Vec<Value> = (0..matches).map(|_| r#match(rng)).collect();
     // The response header identifies the matched rule.
     let mut filters =
         vec![json!({ "responseHeader": { "set": [{ "name": "x-route", "value": label }] } })];
-    if seed.percent(40) {
-        filters.push(json!({ "requestHeader": edits(seed, true) }));
+    if rng.percent(40) {
+        filters.push(json!({ "requestHeader": edits(rng, true) }));
     }
-    if seed.percent(30) {
-        filters.push(json!({ "responseHeader": edits(seed, false) }));
+    if rng.percent(30) {
+        filters.push(json!({ "responseHeader": edits(rng, false) }));
     }
-    if seed.percent(20) {
-        filters.push(json!({ "redirect": redirect(seed) }));
+    if rng.percent(20) {
+        filters.push(json!({ "redirect": redirect(rng) }));
         return json!({ "matches": matches, "filters": filters });
     }
-    if seed.percent(35) {
-        filters.push(json!({ "rewrite": rewrite(seed) }));
+    if rng.percent(35) {
+        filters.push(json!({ "rewrite": rewrite(rng) }));
     }
-    if seed.percent(5) {
+    if rng.percent(5) {
         filters.push(json!({ "mirror": { "percentage": 50, "backend": { "destination": { "kuma.io/service": "blue" } } } }));
     }
-    let backends = seed.between(1, 3);
-    let backends: Vec<Value> = (0..backends).map(|_| backend(seed)).collect();
+    let backends = rng.between(1, 3);
+    let backends: Vec<Value> = (0..backends).map(|_| backend(rng)).collect();
     json!({ "matches": matches, "filters": filters, "backends": backends })
 }
 
-fn r#match(seed: &mut Seed) -> Value {
+fn r#match(rng: &mut SeededRng) -> Value {
     let mut matcher = json!({});
-    match seed.below(10) {
-        0..4 => matcher["path"] = json!({ "match": "PREFIX", "value": seed.pick(&PATHS) }),
-        4..7 => matcher["path"] = json!({ "match": "EXACT", "value": seed.pick(&PATHS) }),
-        7..9 => matcher["path"] = json!({ "match": "REGEX", "value": seed.pick(&PATTERNS) }),
+    match rng.below(10) {
+        0..4 => matcher["path"] = json!({ "match": "PREFIX", "value": rng.pick(&PATHS) }),
+        4..7 => matcher["path"] = json!({ "match": "EXACT", "value": rng.pick(&PATHS) }),
+        7..9 => matcher["path"] = json!({ "match": "REGEX", "value": rng.pick(&PATTERNS) }),
         _ => matcher["method"] = json!("GET"),
     }
-    if seed.percent(20) {
-        matcher["method"] = json!(seed.pick(&METHODS));
+    if rng.percent(20) {
+        matcher["method"] = json!(rng.pick(&METHODS));
     }
-    if seed.percent(30) {
-        let headers = seed.between(1, 2);
-        let headers: Vec<Value> = (0..headers).map(|_| header_match(seed)).collect();
+    if rng.percent(30) {
+        let headers = rng.between(1, 2);
+        let headers: Vec<Value> = (0..headers).map(|_| header_match(rng)).collect();
         matcher["headers"] = json!(headers);
     }
-    if seed.percent(20) {
-        let name = *seed.pick(&PARAMETERS);
-        matcher["queryParameters"] = if seed.percent(60) {
-            json!([{ "name": name, "match": "EXACT", "value": seed.pick(&VALUES) }])
+    if rng.percent(20) {
+        let name = *rng.pick(&PARAMETERS);
+        matcher["queryParameters"] = if rng.percent(60) {
+            json!([{ "name": name, "match": "EXACT", "value": rng.pick(&VALUES) }])
         } else {
-            json!([{ "name": name, "match": "REGEX", "value": seed.pick(&VALUE_PATTERNS) }])
+            json!([{ "name": name, "match": "REGEX", "value": rng.pick(&VALUE_PATTERNS) }])
         };
     }
     matcher
 }
 
-fn header_match(seed: &mut Seed) -> Value {
-    let name = *seed.pick(&HEADERS);
-    match seed.below(6) {
-        0..2 => json!({ "name": name, "match": "EXACT", "value": seed.pick(&VALUES) }),
-        2..4 => json!({ "name": name, "match": "REGEX", "value": seed.pick(&VALUE_PATTERNS) }),
+fn header_match(rng: &mut SeededRng) -> Value {
+    let name = *rng.pick(&HEADERS);
+    match rng.below(6) {
+        0..2 => json!({ "name": name, "match": "EXACT", "value": rng.pick(&VALUES) }),
+        2..4 => json!({ "name": name, "match": "REGEX", "value": rng.pick(&VALUE_PATTERNS) }),
         4 => json!({ "name": name, "match": "PRESENT" }),
         _ => json!({ "name": name, "match": "ABSENT" }),
     }
 }
 
-fn edits(seed: &mut Seed, request: bool) -> Value {
-    let header =
-        |seed: &mut Seed| json!({ "name": seed.pick(&EDITED), "value": seed.pick(&TEMPLATES) });
+fn edits(rng: &mut SeededRng, is_request: bool) -> Value {
+    let header = |rng: &mut SeededRng| json!({ "name": rng.pick(&EDITED_HEADERS), "value": rng.pick(&TEMPLATES) });
     let mut edits = json!({});
     for list in ["set", "add"] {
-        if seed.percent(60) {
-            let count = seed.between(1, 2);
-            edits[list] = (0..count).map(|_| header(seed)).collect();
+        if rng.percent(60) {
+            let count = rng.between(1, 2);
+            edits[list] = (0..count).map(|_| header(rng)).collect();
         }
     }
-    if request && seed.percent(10) {
+    if is_request && rng.percent(10) {
         edits["set"] = json!([{ "name": "Host", "value": "other.org" }]);
     }
-    if seed.percent(40) || edits == json!({}) {
-        edits["remove"] = json!([seed.pick(&EDITED)]);
+    if rng.percent(40) || edits == json!({}) {
+        edits["remove"] = json!([rng.pick(&EDITED_HEADERS)]);
     }
     edits
 }
 
-fn rewrite(seed: &mut Seed) -> Value {
-    let path = *seed.pick(&NEW_PATHS);
-    match seed.below(8) {
+fn rewrite(rng: &mut SeededRng) -> Value {
+    let path = *rng.pick(&NEW_PATHS);
+    match rng.below(8) {
         0..3 => json!({ "replaceFull": path }),
         3..7 => json!({ "replacePrefixMatch": path }),
         _ => json!({ "hostToBackendHostname": true }),
     }
 }
 
-fn redirect(seed: &mut Seed) -> Value {
-    let mut redirect = json!({ "status_code": seed.pick(&[301, 302, 303, 307, 308]) });
-    if seed.percent(50) {
+fn redirect(rng: &mut SeededRng) -> Value {
+    let mut redirect = json!({ "status_code": rng.pick(&[301, 302, 303, 307, 308]) });
+    if rng.percent(50) {
         redirect["scheme"] = json!("https");
     }
-    if seed.percent(50) {
-        redirect["hostname"] = json!(seed.pick(&["other.org", "A.com"]));
+    if rng.percent(50) {
+        redirect["hostname"] = json!(rng.pick(&["other.org", "A.com"]));
     }
-    if seed.percent(50) {
-        redirect["port"] = json!(seed.pick(&[443, 80, 8443]));
+    if rng.percent(50) {
+        redirect["port"] = json!(rng.pick(&[443, 80, 8443]));
     }
-    if seed.percent(50) {
-        let path = *seed.pick(&NEW_PATHS);
-        let kind = if seed.percent(50) {
+    if rng.percent(50) {
+        let path = *rng.pick(&NEW_PATHS);
+        let kind = if rng.percent(50) {
             "replaceFull"
         } else {
             "replacePrefixMatch"
@@ -398,10 +397,10 @@ fn redirect(seed: &mut Seed) -> Value {
     redirect
 }
 
-fn backend(seed: &mut Seed) -> Value {
-    let mut destination = json!({ "kuma.io/service": seed.pick(&["red", "red", "green", "blue", "nobody", "kuma.io/unresolved-backend"]) });
-    if seed.percent(30) {
-        destination["version"] = json!(seed.pick(&["v1", "v2"]));
+fn backend(rng: &mut SeededRng) -> Value {
+    let mut destination = json!({ "kuma.io/service": rng.pick(&["red", "red", "green", "blue", "nobody", "kuma.io/unresolved-backend"]) });
+    if rng.percent(30) {
+        destination["version"] = json!(rng.pick(&["v1", "v2"]));
     }
-    json!({ "weight": seed.pick(&[0, 1, 1, 100]), "destination": destination })
+    json!({ "weight": rng.pick(&[0, 1, 1, 100]), "destination": destination })
 }

@@ -3,7 +3,7 @@
 use torii_render::GatewayRequest;
 
 use crate::fixture::{Gateway, HEADERS, HTTPS_PORT, METHODS, PARAMETERS, PATHS, VALUES};
-use crate::seed::Seed;
+use crate::seed::SeededRng;
 
 const HOSTS: [&str; 13] = [
     "a.com",
@@ -33,16 +33,16 @@ const RARE_METHODS: [&str; 12] = [
 const INVALID_FRAGMENTS: [&str; 4] = ["#", "%00", "/a\u{e9}", "\u{7f}"];
 
 /// Returns a random request to one of the gateway's ports.
-pub(crate) fn request(seed: &mut Seed, gateway: &Gateway) -> GatewayRequest {
-    let mut authority = (*seed.pick(&HOSTS)).to_owned();
-    if seed.percent(10) {
-        authority += *seed.pick(&[":80", ":8080", ":1", ":"]);
+pub(crate) fn request(rng: &mut SeededRng, gateway: &Gateway) -> GatewayRequest {
+    let mut authority = (*rng.pick(&HOSTS)).to_owned();
+    if rng.percent(10) {
+        authority += *rng.pick(&[":80", ":8080", ":1", ":"]);
     }
-    let port = *seed.pick(&gateway.ports);
+    let port = *rng.pick(&gateway.ports);
     let tls = port == HTTPS_PORT;
-    let server_name = match seed.below(10) {
+    let server_name = match rng.below(10) {
         0 => None,
-        1..4 => Some((*seed.pick(&HOSTS)).to_owned()),
+        1..4 => Some((*rng.pick(&HOSTS)).to_owned()),
         _ => Some(authority.split(':').next().unwrap().to_owned()),
     };
     GatewayRequest {
@@ -50,47 +50,47 @@ pub(crate) fn request(seed: &mut Seed, gateway: &Gateway) -> GatewayRequest {
         port: Some(port),
         server_name: server_name.filter(|_| tls),
         authority,
-        method: method(seed).to_owned(),
-        target: path(seed) + &query(seed),
-        headers: headers(seed),
+        method: method(rng).to_owned(),
+        target: path(rng) + &query(rng),
+        headers: headers(rng),
     }
 }
 
-fn method(seed: &mut Seed) -> &'static str {
-    match seed.below(20) {
-        0 => seed.pick::<&str>(&RARE_METHODS),
-        1..8 => seed.pick::<&str>(&METHODS),
+fn method(rng: &mut SeededRng) -> &'static str {
+    match rng.below(20) {
+        0 => rng.pick::<&str>(&RARE_METHODS),
+        1..8 => rng.pick::<&str>(&METHODS),
         _ => "GET",
     }
 }
 
-fn path(seed: &mut Seed) -> String {
-    let mut path = (*seed.pick(&PATHS)).to_owned();
-    if seed.percent(25) {
-        path += *seed.pick(&["/", "/x", "/b", "x", "/b/c"]);
+fn path(rng: &mut SeededRng) -> String {
+    let mut path = (*rng.pick(&PATHS)).to_owned();
+    if rng.percent(25) {
+        path += *rng.pick(&["/", "/x", "/b", "x", "/b/c"]);
     }
-    if seed.percent(20) {
-        let position = seed.between(1, path.len());
-        path.insert_str(position, seed.pick::<&str>(&SPECIAL_FRAGMENTS));
+    if rng.percent(20) {
+        let position = rng.between(1, path.len());
+        path.insert_str(position, rng.pick::<&str>(&SPECIAL_FRAGMENTS));
     }
-    if seed.percent(1) {
-        path += *seed.pick(&INVALID_FRAGMENTS);
+    if rng.percent(1) {
+        path += *rng.pick(&INVALID_FRAGMENTS);
     }
     path
 }
 
-fn query(seed: &mut Seed) -> String {
-    if seed.percent(55) {
+fn query(rng: &mut SeededRng) -> String {
+    if rng.percent(55) {
         return String::new();
     }
-    let count = seed.between(0, 3);
+    let count = rng.between(0, 3);
     let parameters: Vec<String> = (0..count)
         .map(|_| {
-            let name = *seed.pick(&PARAMETERS);
-            let value = (*seed.pick(&VALUES))
+            let name = *rng.pick(&PARAMETERS);
+            let value = (*rng.pick(&VALUES))
                 .replace(' ', "+")
                 .replace('é', "%C3%A9");
-            match seed.below(6) {
+            match rng.below(6) {
                 0 => name.to_owned(),
                 1 => format!("{name}={value}={value}"),
                 _ => format!("{name}={value}"),
@@ -100,20 +100,20 @@ fn query(seed: &mut Seed) -> String {
     format!("?{}", parameters.join("&"))
 }
 
-fn headers(seed: &mut Seed) -> Vec<(String, String)> {
-    let count = seed.below(4);
+fn headers(rng: &mut SeededRng) -> Vec<(String, String)> {
+    let count = rng.below(4);
     let mut headers: Vec<(String, String)> = (0..count)
         .map(|_| {
-            let name = *seed.pick(&HEADERS[..6]);
-            let name = if seed.percent(20) {
+            let name = *rng.pick(&HEADERS[..6]);
+            let name = if rng.percent(20) {
                 name.to_ascii_uppercase()
             } else {
                 name.to_owned()
             };
-            (name, (*seed.pick(&VALUES)).to_owned())
+            (name, (*rng.pick(&VALUES)).to_owned())
         })
         .collect();
-    if seed.percent(1) {
+    if rng.percent(1) {
         headers.push(("x_underscore".to_owned(), "1".to_owned()));
     }
     headers

@@ -16,7 +16,7 @@ use crate::compare::differences;
 use crate::envoy::Envoy;
 use crate::fixture::{self, Backends, Gateway};
 use crate::requests::request;
-use crate::seed::Seed;
+use crate::seed::SeededRng;
 
 /// Number of gateways per Envoy process.
 const GATEWAYS_PER_ENVOY: usize = 100;
@@ -48,9 +48,9 @@ struct Tally {
 /// explanation.
 fn check_gateway(gateway: &Gateway, seed: u64, requests: usize, tally: &Tally) {
     let mut client = Client::default();
-    let mut choices = Seed::new(seed ^ 0x5eed);
+    let mut rng = SeededRng::new(seed ^ 0x5eed);
     for _ in 0..requests {
-        let request = request(&mut choices, gateway);
+        let request = request(&mut rng, gateway);
         let explanation = explain(&gateway.view, &request);
         let to = (gateway.address, request.port.unwrap()).into();
         let diffs = match client.send(to, &request) {
@@ -107,17 +107,17 @@ fn route_engine_matches_envoy() {
     };
     let gateways = setting("TORII_CONFORMANCE_GATEWAYS", 40);
     let requests = setting("TORII_CONFORMANCE_REQUESTS", 1_500).div_ceil(gateways);
-    let first = setting("TORII_CONFORMANCE_SEED", 1);
-    println!("{gateways} gateways with seeds from {first}, {requests} requests each");
+    let first_seed = setting("TORII_CONFORMANCE_SEED", 1);
+    println!("{gateways} gateways with seeds from {first_seed}, {requests} requests each");
     let backends = Backends::start();
     let tally = Tally::default();
     for start in (0..gateways).step_by(GATEWAYS_PER_ENVOY) {
         let batch: Vec<(u64, Gateway)> = (start..gateways.min(start + GATEWAYS_PER_ENVOY))
             .map(|n| {
-                let seed = (first + n) as u64;
+                let seed = (first_seed + n) as u64;
                 (
                     seed,
-                    fixture::gateway(&mut Seed::new(seed), n - start, &backends),
+                    fixture::gateway(&mut SeededRng::new(seed), n - start, &backends),
                 )
             })
             .collect();

@@ -2,9 +2,9 @@
 
 /// State of the generator.
 #[derive(Clone, Debug)]
-pub(crate) struct Seed(u64);
+pub(crate) struct SeededRng(u64);
 
-impl Seed {
+impl SeededRng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed)
     }

@@ -6,7 +6,7 @@ use torii_mesh::{Index, ProxyId};
 use torii_render::{DataplaneFeatures, Rendered, TypeUrl, render_sidecar};
 
 use crate::sidecar::rendered;
-use crate::support::{self, changes, lines, of_type};
+use crate::support::{self, changes, problem_lines, resources_as_json};
 
 /// A delegated gateway with outbounds to a mesh service, an ExternalService and a cross-mesh
 /// gateway.
@@ -89,14 +89,14 @@ fn render_without_errors(documents: &[&str]) -> Rendered {
 
 /// Returns the configuration of a listener's only filter.
 fn filter(rendered: &Rendered, listener: &str) -> Value {
-    let mut listener = of_type(&rendered.resources, TypeUrl::Listener)[listener].take();
+    let mut listener = resources_as_json(&rendered.resources, TypeUrl::Listener)[listener].take();
     listener["filterChains"][0]["filters"][0]["typedConfig"].take()
 }
 
 #[test]
 fn outbound_routes_to_service_endpoints() {
     let rendered = render_without_errors(&[KONG, BACKEND, POLICIES]);
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     let names: Vec<_> = listeners.keys().collect();
     assert_eq!(
         names,
@@ -130,19 +130,19 @@ fn outbound_routes_to_service_endpoints() {
         host["routes"],
         json!([{"match": {"prefix": "/"}, "route": {"cluster": "backend", "timeout": "3s", "idleTimeout": "5s"}}])
     );
-    let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)["backend"];
+    let cluster = &resources_as_json(&rendered.resources, TypeUrl::Cluster)["backend"];
     assert_eq!(cluster["connectTimeout"], "1s");
     assert_eq!(
         cluster["circuitBreakers"]["thresholds"][0]["maxConnections"],
         8
     );
-    let endpoints = &of_type(&rendered.resources, TypeUrl::Endpoint)["backend"];
+    let endpoints = &resources_as_json(&rendered.resources, TypeUrl::Endpoint)["backend"];
     let address = "/endpoints/0/lbEndpoints/0/endpoint/address/socketAddress";
     assert_eq!(
         endpoints.pointer(address),
         Some(&json!({"address": "10.0.0.2", "portValue": 80}))
     );
-    let notes = lines(&rendered.notes).join("\n");
+    let notes = problem_lines(&rendered.notes).join("\n");
     assert!(
         notes.contains("gateway 'xgw' in mesh beta has no crossMesh listener"),
         "{notes}"
@@ -155,7 +155,7 @@ fn external_service_rewrites_host_header() {
     let manager = filter(&rendered, "outbound:127.0.0.9:33034");
     let route = &manager["routeConfig"]["virtualHosts"][0]["routes"][0]["route"];
     assert_eq!(route["autoHostRewrite"], true);
-    let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)["outside"];
+    let cluster = &resources_as_json(&rendered.resources, TypeUrl::Cluster)["outside"];
     assert_eq!(cluster["type"], "STRICT_DNS");
     assert_eq!(
         cluster["transportSocketMatches"][0]["name"],
@@ -181,7 +181,7 @@ networking: {address: 10.0.0.9, port: 10001}
     ] {
         let outside = OUTSIDE.replace("protocol: http", &format!("protocol: {protocol}"));
         let rendered = render_without_errors(&[EGRESS_MESH, EGRESS, KONG, &outside]);
-        let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)["outside"];
+        let cluster = &resources_as_json(&rendered.resources, TypeUrl::Cluster)["outside"];
         assert_eq!(cluster["type"], "EDS");
         let key = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
         let options = &cluster["typedExtensionProtocolOptions"][key]["explicitHttpConfig"];
@@ -199,7 +199,7 @@ fn loopback_outbound_binds_port_with_transparent_proxy() {
   - {port: 33036, address: 10.9.9.9, tags: {kuma.io/service: backend}}",
     );
     let rendered = render_without_errors(&[&redirected, BACKEND]);
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     for (name, bound) in [
         ("outbound:127.0.0.1:33033", None),
         ("outbound:10.9.9.9:33036", Some(false)),
@@ -220,18 +220,18 @@ conf: {http: {requests: 5, interval: 10s}}
 ";
     const FILTER: &str = "envoy.filters.http.local_ratelimit";
     let rendered = render_without_errors(&[KONG, BACKEND, OUTSIDE, LIMIT]);
-    let out = filter(&rendered, "outbound:127.0.0.9:33034");
-    assert_eq!(out["httpFilters"][0]["name"], FILTER);
-    let route = &out["routeConfig"]["virtualHosts"][0]["routes"][0];
+    let external = filter(&rendered, "outbound:127.0.0.9:33034");
+    assert_eq!(external["httpFilters"][0]["name"], FILTER);
+    let route = &external["routeConfig"]["virtualHosts"][0]["routes"][0];
     assert_eq!(
         route["typedPerFilterConfig"][FILTER]["tokenBucket"]["maxTokens"],
         5
     );
-    let inside = filter(&rendered, "outbound:127.0.0.1:33033");
-    assert!(!inside.to_string().contains(FILTER), "{inside}");
+    let internal = filter(&rendered, "outbound:127.0.0.1:33033");
+    assert!(!internal.to_string().contains(FILTER), "{internal}");
     if let Some(envoy) = support::envoy() {
         let bootstrap = support::bootstrap(&rendered.resources);
-        assert_eq!(support::refusal(&envoy, bootstrap), None);
+        assert_eq!(support::validation_error(&envoy, bootstrap), None);
     }
 }
 
@@ -246,7 +246,7 @@ fn cross_mesh_outbound_uses_client_mesh_identity() {
         "{name}"
     );
     assert_eq!(proxy["maxConnectAttempts"], 7);
-    let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)[name];
+    let cluster = &resources_as_json(&rendered.resources, TypeUrl::Cluster)[name];
     let tls = &cluster["transportSocket"]["typedConfig"];
     assert_eq!(tls["sni"], "xgw{mesh=beta}");
     let common = &tls["commonTlsContext"];
@@ -264,13 +264,13 @@ fn cross_mesh_outbound_uses_client_mesh_identity() {
         validation["defaultValidationContext"]["matchTypedSubjectAltNames"][0]["matcher"]["exact"],
         "spiffe://beta/xgw"
     );
-    let endpoints = &of_type(&rendered.resources, TypeUrl::Endpoint)[name]["endpoints"];
+    let endpoints = &resources_as_json(&rendered.resources, TypeUrl::Endpoint)[name]["endpoints"];
     assert_eq!(
         endpoints.pointer("/0/lbEndpoints/0/endpoint/address/socketAddress"),
         Some(&json!({"address": "10.0.0.3", "portValue": 9080}))
     );
     assert_eq!(endpoints[0]["lbEndpoints"].as_array().unwrap().len(), 1);
-    let secrets = of_type(&rendered.resources, TypeUrl::Secret);
+    let secrets = resources_as_json(&rendered.resources, TypeUrl::Secret);
     let names: Vec<_> = secrets.keys().collect();
     assert_eq!(
         names,
@@ -306,7 +306,7 @@ conf:
 #[test]
 fn traffic_route_is_applied_and_invalid_rule_is_skipped() {
     let rendered = rendered(&[KONG, BACKEND, &BACKEND.replace("backend", "other"), ROUTE]);
-    let errors = lines(&rendered.errors);
+    let errors = problem_lines(&rendered.errors);
     assert_eq!(errors.len(), 1, "{errors:?}");
     assert!(
         errors[0].contains("conf.http[1].match.path: must be a valid RE2"),
@@ -330,7 +330,7 @@ fn traffic_route_is_applied_and_invalid_rule_is_skipped() {
         .unwrap();
     let weights: Vec<_> = weighted.iter().map(|value| &value["weight"]).collect();
     assert_eq!(weights, [9, 1]);
-    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
+    let clusters = resources_as_json(&rendered.resources, TypeUrl::Cluster);
     assert_eq!(clusters["other"]["leastRequestLbConfig"]["choiceCount"], 3);
 }
 
@@ -349,16 +349,16 @@ networking:
   - {port: 83, tags: {kuma.io/service: b}}
 ";
     let rendered = rendered(&[proxy]);
-    let errors = lines(&rendered.errors).join("\n");
-    for part in [
+    let errors = problem_lines(&rendered.errors).join("\n");
+    for expected in [
         "networking.outbound[0].port: an inbound or an earlier outbound",
         "networking.outbound[1].port: 0 is not a valid port",
         "networking.outbound[2].address: cannot listen on 'here'",
         "networking.outbound[3].tags: backendRef is not supported",
     ] {
-        assert!(errors.contains(part), "{part}: {errors}");
+        assert!(errors.contains(expected), "{expected}: {errors}");
     }
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     let names: Vec<_> = listeners.keys().collect();
     assert_eq!(names, ["inbound:127.0.0.1:80", "outbound:127.0.0.1:83"]);
 }
@@ -377,7 +377,7 @@ fn envoy_accepts_all_outbound_kinds() {
             let documents = [proxy, BACKEND, &other, OUTSIDE, BETA, POLICIES, ROUTE];
             let rendered = rendered(&[mesh, &documents].concat());
             assert_eq!(
-                support::refusal(&envoy, support::bootstrap(&rendered.resources)),
+                support::validation_error(&envoy, support::bootstrap(&rendered.resources)),
                 None
             );
         }
@@ -393,14 +393,15 @@ fn filters_after(steps: &[(&str, bool)]) -> Vec<String> {
         name: "kong".to_owned(),
     };
     let filters = steps.iter().map(|(documents, present)| {
-        let (all, _) = support::resources(documents);
+        let (all, _) = support::parse_resources(documents);
         index.apply(changes(&all).map(|(key, value)| (key, value.filter(|_| *present))));
         let rendered = render_sidecar(
             &index.sidecar(&id).unwrap(),
             None,
             &DataplaneFeatures::default(),
         );
-        let listener = &of_type(&rendered.resources, TypeUrl::Listener)["outbound:127.0.0.1:33033"];
+        let listener =
+            &resources_as_json(&rendered.resources, TypeUrl::Listener)["outbound:127.0.0.1:33033"];
         let filter = &listener["filterChains"][0]["filters"][0]["name"];
         let name = filter.as_str().unwrap().rsplit_once('.');
         name.unwrap().1.to_owned()

@@ -14,7 +14,7 @@ use torii_resource::defaults::default_policies;
 use torii_resource::{Resource, Stamp};
 
 use crate::kuma_form::to_kuma_form;
-use crate::support::{of_type, rendered, resources};
+use crate::support::{parse_resources, render_gateway_proxy, resources_as_json};
 use differences::DIFFERENCES;
 
 /// Renames route configurations as in Kuma 2.6 and later, where `*` stands for all hosts of an HTTP
@@ -39,7 +39,7 @@ fn rename_routes(expected: &mut Value) {
 
 /// Masks secret contents. The mesh's secrets are not available here, and the placeholders are
 /// specific to Torii.
-fn hide_placeholders(all: &mut Value) {
+fn mask_secrets(all: &mut Value) {
     for secret in all["secrets"].as_object_mut().unwrap().values_mut() {
         for (parent, field) in [
             ("tlsCertificate", "certificateChain"),
@@ -86,7 +86,7 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
     let Some(shared) = torii_testing::shared() else {
         return;
     };
-    let mut seen = 0;
+    let mut case_count = 0;
     let mut failures = Vec::new();
     let mut applied = BTreeSet::new();
     for case in cases(&shared) {
@@ -94,16 +94,16 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
         let metadata: Value =
             serde_json::from_str(&std::fs::read_to_string(case.join("case.json")).unwrap())
                 .unwrap();
-        let rendered = rendered(&with_defaults(&text, &metadata["removed"]), "default");
+        let rendered = render_gateway_proxy(&with_defaults(&text, &metadata["removed"]), "default");
         let name = case.strip_prefix(&shared).unwrap().display().to_string();
         assert!(rendered.errors.is_empty(), "{name}: {:?}", rendered.errors);
         let mut actual = json!({
-            "clusters": of_type(&rendered.resources, TypeUrl::Cluster),
-            "endpoints": of_type(&rendered.resources, TypeUrl::Endpoint),
-            "listeners": of_type(&rendered.resources, TypeUrl::Listener),
-            "routes": of_type(&rendered.resources, TypeUrl::Route),
-            "runtimes": of_type(&rendered.resources, TypeUrl::Runtime),
-            "secrets": of_type(&rendered.resources, TypeUrl::Secret),
+            "clusters": resources_as_json(&rendered.resources, TypeUrl::Cluster),
+            "endpoints": resources_as_json(&rendered.resources, TypeUrl::Endpoint),
+            "listeners": resources_as_json(&rendered.resources, TypeUrl::Listener),
+            "routes": resources_as_json(&rendered.resources, TypeUrl::Route),
+            "runtimes": resources_as_json(&rendered.resources, TypeUrl::Runtime),
+            "secrets": resources_as_json(&rendered.resources, TypeUrl::Secret),
         });
         let mut kuma = expected(&case);
         let applicable = DIFFERENCES
@@ -111,15 +111,15 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
             .filter(|item| item.apply(&name, &mut kuma));
         applied.extend(applicable.map(|item| item.reason));
         rename_routes(&mut kuma);
-        hide_placeholders(&mut kuma);
-        hide_placeholders(&mut actual);
+        mask_secrets(&mut kuma);
+        mask_secrets(&mut actual);
         let route_configs = actual["routes"].as_object_mut().unwrap();
         route_configs.values_mut().for_each(to_kuma_form);
         failures.extend(difference(&name, kuma, actual));
-        seen += 1;
+        case_count += 1;
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert!(seen >= 20, "found only {seen} cases");
+    assert!(case_count >= 20, "found only {case_count} cases");
     for item in DIFFERENCES {
         assert!(
             applied.contains(item.reason),
@@ -131,7 +131,7 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
 
 /// Returns the resources of a case, preceded by the older default policies of their meshes.
 fn with_defaults(text: &str, removed: &Value) -> Vec<Arc<Resource>> {
-    let (inputs, unknown) = resources(text);
+    let (inputs, unknown) = parse_resources(text);
     assert!(unknown.is_empty(), "{unknown:?}");
     let removed = serde_json::to_string(removed).unwrap();
     let meshes: BTreeSet<String> = inputs.iter().map(|item| item.key.mesh.clone()).collect();

@@ -14,7 +14,7 @@ use torii_render::{
 use torii_resource::{ResourceKey, Revision};
 
 use crate::sidecar;
-use crate::support::{changes, of_type, resources};
+use crate::support::{changes, parse_resources, resources_as_json};
 
 const RESOURCES: &str = "type: Dataplane
 name: gw
@@ -45,13 +45,13 @@ impl Fixture {
         };
         fixture.put(RESOURCES);
         fixture.put(&route("limited", "/limited", "a: 1"));
-        fixture.put(&tcp("a: 1"));
+        fixture.put(&tcp_route("a: 1"));
         fixture
     }
 
     /// Applies resources. An updated resource keeps its original creation revision.
     fn put(&mut self, yaml: &str) {
-        let mut all = resources(yaml).0;
+        let mut all = parse_resources(yaml).0;
         for resource in &mut all {
             let next = Revision(self.created.len() as u64 + 1);
             let created = self.created.entry(resource.key.clone()).or_insert(next);
@@ -127,14 +127,14 @@ fn route(name: &str, path: &str, weights: &str) -> String {
     )
 }
 
-fn tcp(weights: &str) -> String {
+fn tcp_route(weights: &str) -> String {
     let backends = backends(weights);
     format!(
         "type: MeshGatewayRoute\nname: tcp\nselectors: [{{match: {{port: tcp}}}}]\nconf: {{tcp: {{rules: [{{{backends}}}]}}}}"
     )
 }
 
-fn limit(name: &str, service: &str, http: &str) -> String {
+fn rate_limit(name: &str, service: &str, http: &str) -> String {
     format!(
         "type: RateLimit\nname: {name}\nsources: [{{match: {{kuma.io/service: gw}}}}]\n\
          destinations: [{{match: {{kuma.io/service: {service}}}}}]\nconf: {{http: {{interval: 1h, {http}}}}}"
@@ -143,7 +143,7 @@ fn limit(name: &str, service: &str, http: &str) -> String {
 
 /// Returns the rendered route for `path`.
 fn rendered_route(snapshot: &XdsSnapshot, path: &str) -> Value {
-    let tables = of_type(snapshot, TypeUrl::Route);
+    let tables = resources_as_json(snapshot, TypeUrl::Route);
     let hosts = tables["gw:HTTP:80:*"]["virtualHosts"].as_array().unwrap();
     let mut routes = hosts
         .iter()
@@ -168,7 +168,7 @@ fn rate_limit_filter(route: &Value) -> (String, Value) {
 #[test]
 fn route_or_policy_change_preserves_other_rate_limit_counters() {
     let mut fixture = Fixture::new();
-    fixture.put(&limit("first", "a", "requests: 5"));
+    fixture.put(&rate_limit("first", "a", "requests: 5"));
     let (filter, names) = rate_limit_filter(&rendered_route(&fixture.snapshot(), "/limited"));
     assert_eq!(names["policy"], "first");
     let table = BTreeSet::from(["gw:HTTP:80:*".to_owned()]);
@@ -189,12 +189,12 @@ fn route_or_policy_change_preserves_other_rate_limit_counters() {
         assert_eq!(now, (filter.clone(), names.clone()), "{change}");
     }
     // A second policy gets its own filter, and changing that policy resends only this filter.
-    let second = |requests| limit("second", "b", &format!("requests: {requests}"));
+    let second = |requests| rate_limit("second", "b", &format!("requests: {requests}"));
     let sent = fixture.resent_by(|fixture| fixture.put(&second(1)));
     assert_eq!(sent.len(), 1, "{sent:?}");
     assert!(!sent.contains(&filter), "{sent:?}");
     assert_eq!(fixture.resent_by(|fixture| fixture.put(&second(2))), sent);
-    let resent = fixture.resent_by(|fixture| fixture.put(&limit("first", "a", "requests: 6")));
+    let resent = fixture.resent_by(|fixture| fixture.put(&rate_limit("first", "a", "requests: 6")));
     assert!(
         resent.contains(&filter) && resent.is_disjoint(&sent),
         "{resent:?}"
@@ -205,7 +205,7 @@ fn route_or_policy_change_preserves_other_rate_limit_counters() {
 fn tcp_weight_change_does_not_resend_listener() {
     let mut fixture = Fixture::new();
     let target = BTreeSet::from(["gw:TCP:90:*".to_owned()]);
-    let sent = fixture.resent_by(|fixture| fixture.put(&tcp("a: 1, b: 3")));
+    let sent = fixture.resent_by(|fixture| fixture.put(&tcp_route("a: 1, b: 3")));
     assert_eq!(sent, target);
     let snapshot = fixture.snapshot();
     let listener = snapshot.get(TypeUrl::Listener, "gw:TCP:90").unwrap();
@@ -224,7 +224,7 @@ fn rate_limit_policies_with_same_response_share_filters() {
     let mut before = BTreeMap::new();
     for (n, name) in names.iter().enumerate() {
         let service = format!("s{n}");
-        fixture.put(&limit(name, &service, "requests: 5"));
+        fixture.put(&rate_limit(name, &service, "requests: 5"));
         fixture.put(&route(&service, &format!("/{n}"), &format!("{service}: 1")));
         let snapshot = fixture.snapshot();
         let filters: BTreeMap<usize, _> = (0..=n)
@@ -249,7 +249,7 @@ fn rate_limit_policies_with_same_response_share_filters() {
     }
     // No filter is left for a policy with a custom response, so its route has its own token bucket.
     let custom_response = "requests: 5, onRateLimit: {status: 503}";
-    fixture.put(&limit("answer", "other", custom_response));
+    fixture.put(&rate_limit("answer", "other", custom_response));
     fixture.put(&route("other", "/other", "other: 1"));
     let local_limit = rendered_route(&fixture.snapshot(), "/other");
     let local_limit = &local_limit["typedPerFilterConfig"]["envoy.filters.http.local_ratelimit"];
@@ -325,7 +325,8 @@ fn sidecar_destination_change_does_not_resend_listeners() {
     assert_eq!(pages.routes, ["outbound:127.0.0.1:2:*".into()]);
     let types = [TypeUrl::ExtensionConfig, TypeUrl::Route];
     for ((type_url, name), service) in types.into_iter().zip(moved).zip(["bytes", "pages"]) {
-        let clusters = |parts: &XdsSnapshot| parts.get(type_url, name).unwrap().clusters.clone();
+        let clusters =
+            |snapshot: &XdsSnapshot| snapshot.get(type_url, name).unwrap().clusters.clone();
         assert_eq!(clusters(&before), [service.into()]);
         assert_eq!(clusters(&after).len(), 1);
         assert_ne!(clusters(&after), clusters(&before));
@@ -333,10 +334,11 @@ fn sidecar_destination_change_does_not_resend_listeners() {
     // The inbound's TLS and plaintext filter chains share one route configuration.
     let inbound = listener("inbound:127.0.0.1:80");
     assert_eq!(inbound.routes, ["inbound:127.0.0.1:80:*".into()]);
-    let tables = of_type(&before, TypeUrl::Route);
+    let tables = resources_as_json(&before, TypeUrl::Route);
     let table = &tables["inbound:127.0.0.1:80:*"];
     assert_eq!(table["name"], "inbound:127.0.0.1:80:*");
-    let chains = &of_type(&before, TypeUrl::Listener)["inbound:127.0.0.1:80"]["filterChains"];
+    let chains =
+        &resources_as_json(&before, TypeUrl::Listener)["inbound:127.0.0.1:80"]["filterChains"];
     for chain in chains.as_array().unwrap() {
         let manager = &chain["filters"].as_array().unwrap().last().unwrap()["typedConfig"];
         assert_eq!(manager["rds"]["routeConfigName"], table["name"], "{chain}");
@@ -390,7 +392,7 @@ fn sidecar_policy_changes_do_not_resend_listeners() {
     ] {
         let (after, sent) = listeners(&[SIDECAR, &change]);
         assert_eq!(after, before, "{change}");
-        let tables = |parts: &XdsSnapshot| of_type(parts, TypeUrl::Route);
+        let tables = |snapshot: &XdsSnapshot| resources_as_json(snapshot, TypeUrl::Route);
         assert_ne!(tables(&sent), tables(&plain), "{change}");
     }
 }

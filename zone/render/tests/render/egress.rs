@@ -10,7 +10,7 @@ use torii_render::{Rendered, TypeUrl, render_egress, render_ingress};
 
 use crate::envoy::assert_accepted;
 use crate::ingress::passthrough_routes;
-use crate::support::{changes, envoy, lines, of_type, resources};
+use crate::support::{changes, envoy, parse_resources, problem_lines, resources_as_json};
 
 const RESOURCES: &str = "type: ZoneEgress
 name: out
@@ -62,7 +62,7 @@ conf: {http: {requests: 5, interval: 10s}}
 ";
 
 fn index() -> Index {
-    let (resources, unknown) = resources(RESOURCES);
+    let (resources, unknown) = parse_resources(RESOURCES);
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut index = Index::new("east").with_placeholders();
     index.apply(changes(&resources));
@@ -72,7 +72,7 @@ fn index() -> Index {
 fn egress() -> Rendered {
     let view = index().egress(&ProxyId::egress("out")).unwrap();
     let rendered = render_egress(&view, &BTreeMap::new());
-    assert_eq!(lines(&rendered.errors), [""; 0]);
+    assert_eq!(problem_lines(&rendered.errors), [""; 0]);
     rendered
 }
 
@@ -94,7 +94,7 @@ fn remote_services_are_forwarded_to_their_ingresses() {
 /// Client connections are long-lived, and middleboxes between zones drop idle ones.
 #[test]
 fn cross_zone_connections_use_tcp_keepalive() {
-    let clusters = of_type(&egress().resources, TypeUrl::Cluster);
+    let clusters = resources_as_json(&egress().resources, TypeUrl::Cluster);
     for name in ["default:backend", "default:weather"] {
         let options = &clusters[name]["upstreamConnectionOptions"];
         assert_eq!(options["tcpKeepalive"]["keepaliveTime"], 60, "{name}");
@@ -104,7 +104,8 @@ fn cross_zone_connections_use_tcp_keepalive() {
 #[test]
 fn external_services_enforce_traffic_permissions() {
     let rendered = egress();
-    let listener = of_type(&rendered.resources, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
+    let listener =
+        resources_as_json(&rendered.resources, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
     let chains = listener["filterChains"].as_array().unwrap();
     let chain_for = |service: &str| {
         let mut chains = chains.iter();
@@ -137,9 +138,9 @@ fn external_services_enforce_traffic_permissions() {
     }
     // The client's identity is not disclosed to external servers.
     assert!(manager.get("forwardClientCertDetails").is_none());
-    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
+    let clusters = resources_as_json(&rendered.resources, TypeUrl::Cluster);
     assert!(clusters["default:weather"]["transportSocketMatches"].is_array());
-    let secrets: Vec<_> = of_type(&rendered.resources, TypeUrl::Secret)
+    let secrets: Vec<_> = resources_as_json(&rendered.resources, TypeUrl::Secret)
         .keys()
         .cloned()
         .collect();
@@ -168,10 +169,10 @@ sources: [{match: {kuma.io/service: web}}]
 destinations: [{match: {kuma.io/service: pay, env: test}}]
 ";
     let mut index = index();
-    index.apply(changes(&resources(documents).0));
+    index.apply(changes(&parse_resources(documents).0));
     let view = index.egress(&ProxyId::egress("out")).unwrap();
     let snapshot = render_egress(&view, &BTreeMap::new()).resources;
-    let listener = of_type(&snapshot, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
+    let listener = resources_as_json(&snapshot, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
     let mut chains = listener["filterChains"].as_array().unwrap().iter();
     let pay = |chain: &&Value| chain["filterChainMatch"]["serverNames"][0] == "pay{mesh=default}";
     let filters = chains.find(pay).unwrap()["filters"].as_array().unwrap();
@@ -188,13 +189,13 @@ destinations: [{match: {kuma.io/service: pay, env: test}}]
 fn zone_pinned_external_service_is_exported() {
     let ingress = "type: ZoneIngress\nname: in\nnetworking: {address: 10.0.0.8, port: 10001}\n";
     let mut index = index();
-    index.apply(changes(&resources(ingress).0));
+    index.apply(changes(&parse_resources(ingress).0));
     let view = index.ingress(&ProxyId::ingress("in")).unwrap();
     let snapshot = render_ingress(&view, None).resources;
-    let endpoints = of_type(&snapshot, TypeUrl::Endpoint);
+    let endpoints = resources_as_json(&snapshot, TypeUrl::Endpoint);
     let to = &endpoints["default:mail"]["endpoints"][0]["lbEndpoints"][0]["endpoint"];
     assert_eq!(to["address"]["socketAddress"]["address"], "10.0.0.9");
-    let available = index.available();
+    let available = index.available_services();
     assert_eq!(available.len(), 1, "{available:?}");
     assert!(available[0].external_service);
 }
@@ -211,17 +212,17 @@ fn missing_certificate_is_reported_only_where_egress_is_needed() {
     let id = ProxyId::egress("out");
     let errors = |index: &Index| {
         let rendered = render_egress(&index.egress(&id).unwrap(), &BTreeMap::new());
-        lines(&rendered.errors).concat()
+        problem_lines(&rendered.errors).concat()
     };
     let index_for = |zone: &str| {
         let mut index = Index::new(zone);
-        index.apply(changes(&resources(RESOURCES).0));
+        index.apply(changes(&parse_resources(RESOURCES).0));
         index
     };
     let mut north = index_for("north");
     assert_eq!(errors(&north), "");
     let web = "type: Dataplane\nname: web\nnetworking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: web}}]}";
-    let web = resources(web).0;
+    let web = parse_resources(web).0;
     assert!(north.apply(changes(&web)).sidecars.contains(&id));
     assert!(errors(&north).contains("no certificate for this mesh yet"));
     let removals = web.iter().map(|resource| (resource.key.clone(), None));

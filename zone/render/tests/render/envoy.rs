@@ -5,7 +5,9 @@ use std::process::Command;
 
 use torii_render::XdsSnapshot;
 
-use crate::support::{bootstrap, envoy, golden_inputs, golden_resources, rendered, resources};
+use crate::support::{
+    bootstrap, envoy, golden_inputs, golden_resources, parse_resources, render_gateway_proxy,
+};
 
 /// Asserts that Envoy validates `snapshot` without deprecation warnings.
 pub(crate) fn assert_accepted(envoy: &Path, label: &str, snapshot: &XdsSnapshot) {
@@ -32,7 +34,7 @@ fn envoy_accepts_all_golden_configs() {
         assert_accepted(
             &envoy,
             &name,
-            &rendered(&golden_resources(&input), "gw").resources,
+            &render_gateway_proxy(&golden_resources(&input), "gw").resources,
         );
     }
 }
@@ -84,7 +86,7 @@ fn envoy_accepts_header_values_with_operators_and_percent_signs() {
         "{GATEWAY}---\n{ROUTE}      filters:\n      - requestHeader:\n          set:\n{filters}      - responseHeader:\n          add:\n{filters}"
     )
     .replace("        - {name", "          - {name");
-    let rendered = rendered(&golden_resources(&input), "gw");
+    let rendered = render_gateway_proxy(&golden_resources(&input), "gw");
     assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
     assert_accepted(&envoy, "operators", &rendered.resources);
 }
@@ -111,7 +113,7 @@ fn envoy_accepts_ipv6_gateway() {
 name: six
 networking: {address: '::1', gateway: {type: BUILTIN, tags: {kuma.io/service: edge-gateway}}}
 ";
-    let (all, unknown) = resources(&format!("{GATEWAY}\n---\n{ROUTE}\n---\n{dataplane}"));
+    let (all, unknown) = parse_resources(&format!("{GATEWAY}\n---\n{ROUTE}\n---\n{dataplane}"));
     assert!(unknown.is_empty());
-    assert_accepted(&envoy, "ipv6", &rendered(&all, "six").resources);
+    assert_accepted(&envoy, "ipv6", &render_gateway_proxy(&all, "six").resources);
 }

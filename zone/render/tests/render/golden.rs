@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use torii_render::{ConfigDocument, RedactionMode, Rendered};
 
-use crate::support::{golden_inputs, golden_resources, lines, rendered};
+use crate::support::{golden_inputs, golden_resources, problem_lines, render_gateway_proxy};
 
 fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
     let document =
@@ -23,8 +23,8 @@ fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
             "routes" => json!(document.routes),
             "secrets" => json!(document.secrets),
             "runtimes" => json!(document.runtimes),
-            "errors" => json!(lines(&rendered.errors)),
-            "notes" => json!(lines(&rendered.notes)),
+            "errors" => json!(problem_lines(&rendered.errors)),
+            "notes" => json!(problem_lines(&rendered.notes)),
             "uses" => dependencies(rendered),
             other => panic!("unknown snapshot section {other}"),
         };
@@ -59,7 +59,7 @@ fn rendered_config_matches_golden_files() {
     // Other crates in the workspace may enable the serde_json feature that preserves key order.
     settings.set_sort_maps(true);
     for (name, input) in golden_inputs() {
-        let rendered = rendered(&golden_resources(&input), "gw");
+        let rendered = render_gateway_proxy(&golden_resources(&input), "gw");
         let first = input.lines().next().unwrap();
         let shows = first
             .strip_prefix("# shows: ")

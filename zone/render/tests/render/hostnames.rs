@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use torii_render::{DataplaneFeatures, DnsMode, Rendered, TypeUrl};
 
 use crate::sidecar::rendered_for;
-use crate::support::{self, of_type};
+use crate::support::{self, resources_as_json};
 
 const WEB: &str = "type: Dataplane
 name: web
@@ -67,7 +67,8 @@ fn render_without_errors(features: &DataplaneFeatures, documents: &[&str]) -> Re
 
 /// Returns the DNS table that the data plane agent reads.
 fn dns_table(rendered: &Rendered) -> Value {
-    let listener = of_type(&rendered.resources, TypeUrl::Listener)["_kuma:dynamicconfig"].take();
+    let listener =
+        resources_as_json(&rendered.resources, TypeUrl::Listener)["_kuma:dynamicconfig"].take();
     let manager = &listener["filterChains"][0]["filters"][0]["typedConfig"];
     let routes = &manager["routeConfig"]["virtualHosts"][0]["routes"];
     let tag = &routes[0]["match"]["headers"][0]["stringMatch"]["exact"];
@@ -80,7 +81,7 @@ fn dns_table(rendered: &Rendered) -> Value {
 }
 
 /// Returns the VIP of a hostname.
-fn address(table: &Value, name: &str) -> String {
+fn vip_for(table: &Value, name: &str) -> String {
     let mut records = table["records"].as_array().unwrap().iter();
     let record = records.find(|record| record["name"] == name);
     let record = record.unwrap_or_else(|| panic!("{name} is not in {table}"));
@@ -117,12 +118,12 @@ fn each_hostname_has_vip_and_listener() {
         ]
     );
     assert_eq!(table["ttl"], 30);
-    let mut listeners = of_type(&rendered.resources, TypeUrl::Listener);
-    let backend = address(&table, "my_backend.mesh");
-    assert_eq!(backend, address(&table, "my.backend.mesh"));
+    let mut listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
+    let backend = vip_for(&table, "my_backend.mesh");
+    assert_eq!(backend, vip_for(&table, "my.backend.mesh"));
     let listener = listeners[&format!("outbound:{backend}:80")].take();
     assert_eq!(listener["bindToPort"], false);
-    let gateway = address(&table, "default.mesh");
+    let gateway = vip_for(&table, "default.mesh");
     let listener = listeners[&format!("outbound:{gateway}:9080")].take();
     let proxy = &listener["filterChains"][0]["filters"][0]["typedConfig"];
     let cluster = proxy["cluster"].as_str().unwrap();
@@ -130,7 +131,7 @@ fn each_hostname_has_vip_and_listener() {
         cluster.starts_with("xgw-") && cluster.ends_with("_beta"),
         "{cluster}"
     );
-    let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)[cluster];
+    let cluster = &resources_as_json(&rendered.resources, TypeUrl::Cluster)[cluster];
     assert_eq!(
         cluster["transportSocket"]["typedConfig"]["sni"],
         "xgw{mesh=beta}"
@@ -139,11 +140,11 @@ fn each_hostname_has_vip_and_listener() {
 
 #[test]
 fn reachable_services_limit_hostnames() {
-    let few = WEB.replace("15001}", "15001, reachableServices: [xgw]}");
-    let rendered = render_without_errors(&socket_features(), &[&few, RESOURCES]);
+    let restricted = WEB.replace("15001}", "15001, reachableServices: [xgw]}");
+    let rendered = render_without_errors(&socket_features(), &[&restricted, RESOURCES]);
     let table = dns_table(&rendered);
     assert_eq!(table["records"].as_array().unwrap().len(), 1);
-    address(&table, "default.mesh");
+    vip_for(&table, "default.mesh");
     let listeners = rendered.resources.of_type(TypeUrl::Listener);
     let outbound = listeners.filter(|resource| resource.name.starts_with("outbound:24"));
     assert_eq!(outbound.count(), 1);
@@ -154,11 +155,11 @@ fn ipv6_vips_mirror_ipv4_only_in_dual_stack_mode() {
     let dual_stack = WEB.replace("15001}", "15001, ipFamilyMode: DualStack}");
     for (web, is_redirected) in [(WEB, false), (dual_stack.as_str(), true)] {
         let rendered = render_without_errors(&socket_features(), &[web, RESOURCES, VIP_CIDRS]);
-        let v4 = address(&dns_table(&rendered), "my_backend.mesh");
+        let v4 = vip_for(&dns_table(&rendered), "my_backend.mesh");
         let v6: Ipv6Addr = format!("fd00:240::{v4}").parse().unwrap();
         let text = dns_table(&rendered).to_string();
         assert_eq!(text.contains(&format!("\"{v6}\"")), is_redirected, "{text}");
-        let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+        let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
         let chains = |address: &str| {
             let listener = listeners.get(&format!("outbound:{address}:80"));
             // Names inside the listener contain the address too.
@@ -180,17 +181,17 @@ fn previous_ipv6_vip_is_routed_but_not_advertised() {
     let previous = VIP_CIDRS.replace("::/64\"", "::/64\",\"until\":\"2999-01-01T00:00:00Z\"");
     let rendered = render_without_errors(&socket_features(), &[&dual_stack, RESOURCES, &previous]);
     let table = dns_table(&rendered);
-    let v4 = address(&table, "my_backend.mesh");
+    let v4 = vip_for(&table, "my_backend.mesh");
     let v6: Ipv6Addr = format!("fd00:240::{v4}").parse().unwrap();
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     assert!(listeners.contains_key(&format!("outbound:[{v6}]:80")));
     assert!(!table.to_string().contains("fd00:240:"), "{table}");
 }
 
 #[test]
 fn dns_table_is_empty_without_hostnames() {
-    let none = WEB.replace("15001}", "15001, reachableServices: [unused]}");
-    let rendered = render_without_errors(&socket_features(), &[&none, RESOURCES]);
+    let unreachable = WEB.replace("15001}", "15001, reachableServices: [unused]}");
+    let rendered = render_without_errors(&socket_features(), &[&unreachable, RESOURCES]);
     assert_eq!(dns_table(&rendered), json!({"records": [], "ttl": 30}));
 }
 
@@ -211,7 +212,7 @@ fn inbound_passthrough_cannot_bypass_permissions() {
     let dual_stack = WEB.replace("15001}", "15001, ipFamilyMode: DualStack}");
     let first_chains = |documents: &[&str]| {
         let rendered = render_without_errors(&socket_features(), documents);
-        let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+        let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
         ["ipv4", "ipv6"].map(|family| {
             let chain = &listeners[&format!("inbound:passthrough:{family}")]["filterChains"][0];
             let cluster = &chain["filters"][0]["typedConfig"]["cluster"];
@@ -268,7 +269,7 @@ fn envoy_accepts_config_for_every_dns_mode() {
         ] {
             let rendered = render_without_errors(&features, documents);
             assert_eq!(
-                support::refusal(&envoy, support::bootstrap(&rendered.resources)),
+                support::validation_error(&envoy, support::bootstrap(&rendered.resources)),
                 None
             );
         }

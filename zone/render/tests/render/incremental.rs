@@ -47,7 +47,7 @@ impl Client {
     }
 
     fn apply(&mut self, documents: &str) {
-        let (all, _) = support::resources(documents);
+        let (all, _) = support::parse_resources(documents);
         self.index.apply(changes(&all));
     }
 
@@ -92,9 +92,9 @@ fn service_change_rebuilds_only_its_resources() {
     let before = client.render();
     client.apply(&instance(7, 81, "http"));
     let moved = client.render();
-    let name = moved.resources.of_type(TypeUrl::Endpoint).last().unwrap();
-    let assignment = (TypeUrl::Endpoint, name.name.clone());
-    assert!(name.name.starts_with("s-7"), "{name:?}");
+    let endpoints = moved.resources.of_type(TypeUrl::Endpoint).last().unwrap();
+    let assignment = (TypeUrl::Endpoint, endpoints.name.clone());
+    assert!(endpoints.name.starts_with("s-7"), "{endpoints:?}");
     assert_eq!(rebuilt(&before, &moved), [assignment]);
 
     // After the switch from HTTP to TCP, the listener uses an extension config instead of a route
@@ -145,7 +145,7 @@ fn new_hostname_rebuilds_only_its_resources_and_dns_table() {
     let new = rebuilt(&before, &added);
     let count_of = |expected_type| {
         new.iter()
-            .filter(|(count_of, _)| *count_of == expected_type)
+            .filter(|(type_url, _)| *type_url == expected_type)
             .count()
     };
     let count = [

@@ -8,7 +8,7 @@ use torii_mesh::{Index, ProxyId};
 use torii_render::{Rendered, TypeUrl, render_ingress};
 
 use crate::envoy::assert_accepted;
-use crate::support::{changes, envoy, lines, of_type, resources};
+use crate::support::{changes, envoy, parse_resources, problem_lines, resources_as_json};
 
 const INGRESS: &str = "type: ZoneIngress
 name: in
@@ -54,7 +54,7 @@ networking: {address: 10.0.0.5, gateway: {type: BUILTIN, tags: {kuma.io/service:
 ";
 
 fn ingress(documents: &[&str]) -> (Rendered, Index) {
-    let (resources, unknown) = resources(&documents.join("---\n"));
+    let (resources, unknown) = parse_resources(&documents.join("---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut index = Index::new("east");
     index.apply(changes(&resources));
@@ -65,8 +65,8 @@ fn ingress(documents: &[&str]) -> (Rendered, Index) {
 /// Returns the endpoint addresses by SNI of an ingress or egress. Skips filter chains that
 /// terminate TLS.
 pub(crate) fn passthrough_routes(rendered: &Rendered) -> BTreeMap<String, Vec<String>> {
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
-    let endpoints = of_type(&rendered.resources, TypeUrl::Endpoint);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
+    let endpoints = resources_as_json(&rendered.resources, TypeUrl::Endpoint);
     let chains = listeners["inbound:10.0.0.9:10001"]["filterChains"]
         .as_array()
         .unwrap();
@@ -93,7 +93,7 @@ pub(crate) fn passthrough_routes(rendered: &Rendered) -> BTreeMap<String, Vec<St
 #[test]
 fn each_sni_routes_to_matching_instances() {
     let (rendered, index) = ingress(&[INGRESS, RESOURCES]);
-    assert_eq!(lines(&rendered.errors), [""; 0]);
+    assert_eq!(problem_lines(&rendered.errors), [""; 0]);
     let routes = passthrough_routes(&rendered);
     let routes: Vec<(&str, Vec<&str>)> = routes
         .iter()
@@ -117,7 +117,7 @@ fn each_sni_routes_to_matching_instances() {
         expected.map(|(name, addresses)| (name, addresses.to_vec()))
     );
 
-    let available = index.available().into_iter().map(|entry| {
+    let available = index.available_services().into_iter().map(|entry| {
         let tags: Vec<_> = entry
             .tags
             .iter()
@@ -149,12 +149,12 @@ name: everywhere
 spec: {selector: {meshService: {matchLabels: {team: a}}}, ports: [{port: 8080}]}
 ";
     let (rendered, _) = ingress(&[INGRESS, RESOURCES, services]);
-    assert_eq!(lines(&rendered.errors), [""; 0]);
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    assert_eq!(problem_lines(&rendered.errors), [""; 0]);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     let chains = listeners["inbound:10.0.0.9:10001"]["filterChains"]
         .as_array()
         .unwrap();
-    let endpoints = of_type(&rendered.resources, TypeUrl::Endpoint);
+    let endpoints = resources_as_json(&rendered.resources, TypeUrl::Endpoint);
     for (name, cluster) in [
         ("sni.msvc.default.east.api.http", "default:api.8080.ms"),
         (
@@ -172,7 +172,7 @@ spec: {selector: {meshService: {matchLabels: {team: a}}}, ports: [{port: 8080}]}
 
 #[test]
 fn sni_conflicts_and_loops_are_reported_and_rest_is_served() {
-    let twins = "type: Dataplane
+    let conflicting = "type: Dataplane
 name: twin
 networking: {address: 10.0.0.6, inbound: [{port: 80, tags: {kuma.io/service: Backend}}]}
 ---
@@ -180,8 +180,8 @@ type: Dataplane
 name: thief
 networking: {address: 127.0.0.1, inbound: [{port: 9901, tags: {kuma.io/service: thief}}]}
 ";
-    let (rendered, _) = ingress(&[INGRESS, RESOURCES, twins]);
-    let errors = lines(&rendered.errors);
+    let (rendered, _) = ingress(&[INGRESS, RESOURCES, conflicting]);
+    let errors = problem_lines(&rendered.errors);
     assert_eq!(errors.len(), 2, "{errors:#?}");
     assert!(
         errors[0].contains("refers to the connecting proxy's own host"),
@@ -194,17 +194,17 @@ networking: {address: 127.0.0.1, inbound: [{port: 9901, tags: {kuma.io/service: 
 }
 
 #[test]
-fn ingress_without_services_is_valid_and_bad_addresses_are_reported() {
+fn ingress_without_services_is_valid_and_invalid_addresses_are_reported() {
     let (rendered, _) = ingress(&[INGRESS]);
     assert!(rendered.errors.is_empty() && passthrough_routes(&rendered).is_empty());
     assert!(rendered.notes.is_empty());
-    let unknown = INGRESS.replace(", advertisedAddress: 192.0.2.9, advertisedPort: 443", "");
-    let (rendered, _) = ingress(&[&unknown]);
-    assert!(lines(&rendered.notes)[0].contains("unreachable from other zones"));
+    let unadvertised = INGRESS.replace(", advertisedAddress: 192.0.2.9, advertisedPort: 443", "");
+    let (rendered, _) = ingress(&[&unadvertised]);
+    assert!(problem_lines(&rendered.notes)[0].contains("unreachable from other zones"));
     let with_hostname = INGRESS.replace("10.0.0.9", "ingress.example.com");
     let (rendered, _) = ingress(&[&with_hostname]);
     assert!(rendered.resources.is_empty());
-    assert!(lines(&rendered.errors)[0].contains("cannot listen on"));
+    assert!(problem_lines(&rendered.errors)[0].contains("cannot listen on"));
 }
 
 #[test]

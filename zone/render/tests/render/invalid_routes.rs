@@ -21,7 +21,7 @@ use torii_proto::kuma::mesh::v1alpha1::{MeshGatewayRoute, Selector};
 use torii_resource::{Resource, kinds};
 
 use crate::envoy::{GATEWAY, assert_accepted};
-use crate::support::{envoy, golden_resources, rendered};
+use crate::support::{envoy, golden_resources, render_gateway_proxy};
 
 /// Generates strings that are invalid or special in some context.
 fn text() -> impl Strategy<Value = String> + Clone {
@@ -200,7 +200,7 @@ fn envoy_accepts_config_from_arbitrary_routes() {
                 &spec,
             )));
         }
-        let rendered = rendered(&all, "gw");
+        let rendered = render_gateway_proxy(&all, "gw");
         assert!(
             rendered.errors.len() > 100 && rendered.resources.len() > 5,
             "the generated routes should be a mix of valid and invalid"

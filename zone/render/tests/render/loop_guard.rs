@@ -4,7 +4,7 @@
 use torii_mesh::{HostAddresses, Index, ProxyId};
 use torii_render::{Rendered, TypeUrl, render_gateway};
 
-use crate::support::{changes, of_type, resources};
+use crate::support::{changes, parse_resources, resources_as_json};
 
 const GATEWAY: &str = "type: Dataplane
 name: gw
@@ -41,7 +41,7 @@ fn gateway(index: &Index) -> Rendered {
 
 /// Returns the endpoints of the gateway's only service, and the reported errors.
 fn endpoints_and_errors(rendered: &Rendered) -> (Vec<String>, String) {
-    let assignments = of_type(&rendered.resources, TypeUrl::Endpoint);
+    let assignments = resources_as_json(&rendered.resources, TypeUrl::Endpoint);
     let groups = assignments.values().next().unwrap()["endpoints"].as_array();
     let endpoints = groups.into_iter().flatten().flat_map(|group| {
         let endpoints = group["lbEndpoints"].as_array();
@@ -82,7 +82,10 @@ fn local_dataplane_addresses_are_excluded_from_gateway() {
             ("gw.example.com", "10.0.0.1"),
         ];
         let resolved = resolved.map(|(name, address)| (name.into(), address.into()));
-        let (first, second) = (resources(GATEWAY).0, resources(&app(address, port)).0);
+        let (first, second) = (
+            parse_resources(GATEWAY).0,
+            parse_resources(&app(address, port)).0,
+        );
         let mut orders = Vec::new();
         for (earlier, later) in [(&first, &second), (&second, &first)] {
             let mut index = Index::new("");
@@ -104,8 +107,8 @@ fn local_dataplane_addresses_are_excluded_from_gateway() {
 #[test]
 fn other_service_on_gateway_host_is_reachable() {
     let mut index = Index::new("");
-    index.apply(changes(&resources(GATEWAY).0));
-    index.apply(changes(&resources(&app("10.0.0.1", 5000)).0));
+    index.apply(changes(&parse_resources(GATEWAY).0));
+    index.apply(changes(&parse_resources(&app("10.0.0.1", 5000)).0));
     let (addresses, errors) = endpoints_and_errors(&gateway(&index));
     assert_eq!(addresses, ["10.0.0.1:5000", "10.0.0.2:8080"]);
     assert_eq!(errors, "");
@@ -115,19 +118,19 @@ fn other_service_on_gateway_host_is_reachable() {
 fn loopback_deployment_works_but_excludes_admin_port() {
     let mut index = Index::new("");
     let loopback = GATEWAY.replace("10.0.0.", "127.0.0.2");
-    index.apply(changes(&resources(&loopback).0));
-    index.apply(changes(&resources(&app("127.0.0.1", 5000)).0));
-    let (found, errors) = endpoints_and_errors(&gateway(&index));
-    assert_eq!(found, ["127.0.0.1:5000", "127.0.0.22:8080"], "{errors}");
+    index.apply(changes(&parse_resources(&loopback).0));
+    index.apply(changes(&parse_resources(&app("127.0.0.1", 5000)).0));
+    let (addresses, errors) = endpoints_and_errors(&gateway(&index));
+    assert_eq!(addresses, ["127.0.0.1:5000", "127.0.0.22:8080"], "{errors}");
     let admin = loopback.replace(
         "address: 127.0.0.21,",
         "address: 127.0.0.21, admin: {port: 19141},",
     );
     for (documents, port) in [(&loopback, 9901), (&admin, 19141)] {
-        index.apply(changes(&resources(documents).0));
-        index.apply(changes(&resources(&app("127.0.0.1", port)).0));
-        let (found, errors) = endpoints_and_errors(&gateway(&index));
-        assert_eq!(found, ["127.0.0.22:8080"], "{port}");
+        index.apply(changes(&parse_resources(documents).0));
+        index.apply(changes(&parse_resources(&app("127.0.0.1", port)).0));
+        let (addresses, errors) = endpoints_and_errors(&gateway(&index));
+        assert_eq!(addresses, ["127.0.0.22:8080"], "{port}");
         assert!(errors.contains("proxy itself listens on"), "{errors}");
     }
 }
@@ -156,8 +159,8 @@ fn external_services_and_collectors_cannot_target_admin_port() {
             "trap.example.com".into(),
             "127.0.0.1".into(),
         )]));
-        index.apply(changes(&resources(&documents).0));
-        index.apply(changes(&resources(&external_service(address)).0));
+        index.apply(changes(&parse_resources(&documents).0));
+        index.apply(changes(&parse_resources(&external_service(address)).0));
         let rendered = gateway(&index);
         let text: Vec<_> = rendered.errors.iter().map(|error| &error.reason).collect();
         assert!(
@@ -165,13 +168,13 @@ fn external_services_and_collectors_cannot_target_admin_port() {
             "{address}: {text:?}"
         );
         assert!(
-            of_type(&rendered.resources, TypeUrl::Cluster).is_empty(),
+            resources_as_json(&rendered.resources, TypeUrl::Cluster).is_empty(),
             "{address}"
         );
     }
     for (port, rejected) in [(9901, true), (9411, false)] {
         let mut index = Index::new("");
-        index.apply(changes(&resources(GATEWAY).0));
+        index.apply(changes(&parse_resources(GATEWAY).0));
         let mesh = format!(
             "type: Mesh\nname: default\ntracing: {{defaultBackend: z, backends: [{{name: z, type: zipkin, conf: {{url: \
              'http://127.0.0.1:{port}/quitquitquit'}}}}]}}\nlogging: {{defaultBackend: l, backends: [{{name: l, type: tcp, conf: \
@@ -179,7 +182,7 @@ fn external_services_and_collectors_cannot_target_admin_port() {
              '*'}}}}]\n---\ntype: TrafficLog\nname: t\nsources: [{{match: {{kuma.io/service: '*'}}}}]\ndestinations: [{{match: \
              {{kuma.io/service: '*'}}}}]"
         );
-        index.apply(changes(&resources(&mesh).0));
+        index.apply(changes(&parse_resources(&mesh).0));
         let rendered = gateway(&index);
         let errors = rendered.errors.iter();
         let loop_errors = errors.filter(|error| error.reason.contains("proxy itself listens on"));
@@ -189,7 +192,7 @@ fn external_services_and_collectors_cannot_target_admin_port() {
             "{:?}",
             rendered.errors
         );
-        let listener = of_type(&rendered.resources, TypeUrl::Listener);
+        let listener = resources_as_json(&rendered.resources, TypeUrl::Listener);
         let listener = listener.values().next().unwrap().to_string();
         assert_eq!(listener.contains("envoy.tracers.zipkin"), !rejected);
     }

@@ -14,7 +14,7 @@ use torii_resource::policy::AttachmentPoint;
 use torii_resource::registry::KINDS;
 use torii_resource::{Resource, ResourceKey, Stamp, defaults};
 
-use crate::support::{changes, lines, resources};
+use crate::support::{changes, parse_resources, problem_lines};
 
 /// Proxies of the service that the examples select, and their dependencies. All traffic is denied
 /// unless a policy allows it.
@@ -100,7 +100,7 @@ fn id(name: &str) -> ProxyId {
 }
 
 fn base_index(backend: &str) -> Index {
-    let (all, unknown) = resources(&[RESOURCES, backend].join("\n---\n"));
+    let (all, unknown) = parse_resources(&[RESOURCES, backend].join("\n---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut index = Index::new("").with_placeholders();
     index.apply(changes(&all));
@@ -155,7 +155,7 @@ fn examples() -> BTreeMap<String, Arc<Resource>> {
     let files = std::fs::read_dir(dir).unwrap();
     let examples = files.flat_map(|file| {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
-        resources(&text).0
+        parse_resources(&text).0
     });
     examples
         .map(|example| {
@@ -182,9 +182,9 @@ fn every_policy_kind_is_rendered_or_reported_at_its_attachment_points() {
         let example = examples
             .get(name)
             .unwrap_or_else(|| panic!("{name} has no example in deploy/examples/policies"));
-        let mut found = BTreeSet::new();
+        let mut affected = BTreeSet::new();
         for backend in BACKENDS {
-            found.extend(affected_by(backend, example));
+            affected.extend(affected_by(backend, example));
         }
         assert!(
             !policy.attachment_points.is_empty(),
@@ -192,8 +192,8 @@ fn every_policy_kind_is_rendered_or_reported_at_its_attachment_points() {
         );
         for point in policy.attachment_points {
             assert!(
-                proxies(*point).iter().any(|proxy| found.contains(proxy)),
-                "{name} declares attachment point {point:?}, but no renderer uses it there; its example changes only {found:?}"
+                proxies(*point).iter().any(|proxy| affected.contains(proxy)),
+                "{name} declares attachment point {point:?}, but no renderer uses it there; its example changes only {affected:?}"
             );
         }
     }
@@ -221,8 +221,8 @@ fn every_opaque_policy_kind_is_reported() {
 fn unsupported_metrics_backend_is_reported() {
     let mut index = base_index(BACKENDS[0]);
     let mesh = "type: Mesh\nname: default\nmetrics: {enabledBackend: p, backends: [{name: p, type: prometheus}]}";
-    index.apply(changes(&resources(mesh).0));
-    let note_lines = lines(&rendered(&index, "gateway").unwrap().notes);
+    index.apply(changes(&parse_resources(mesh).0));
+    let note_lines = problem_lines(&rendered(&index, "gateway").unwrap().notes);
     let is_metrics_note =
         |line: &String| line.contains("metrics.backends") && line.contains("no effect");
     assert!(note_lines.iter().any(is_metrics_note), "{note_lines:#?}");
@@ -232,10 +232,10 @@ fn unsupported_metrics_backend_is_reported() {
 fn ineffective_gateway_policies_are_reported_except_defaults() {
     let mut index = base_index(BACKENDS[0]);
     let put = |index: &mut Index, yaml: &str| {
-        let (all, _) = resources(yaml);
+        let (all, _) = parse_resources(yaml);
         index.apply(changes(&all));
     };
-    let notes = |index: &Index| lines(&rendered(index, "gateway").unwrap().notes);
+    let notes = |index: &Index| problem_lines(&rendered(index, "gateway").unwrap().notes);
     let baseline = notes(&index);
     for (key, spec) in defaults::default_policies("default", &[]) {
         let resource = Resource {

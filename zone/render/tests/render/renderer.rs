@@ -13,7 +13,7 @@ use torii_render::{
 };
 use torii_resource::{Resource, ResourceKey};
 
-use crate::support::{changes, resources};
+use crate::support::{changes, parse_resources};
 
 const RESOURCES: &str = "type: Dataplane
 name: gw
@@ -61,7 +61,7 @@ impl Fixture {
     }
 
     fn put(&mut self, yaml: &str) {
-        self.index.apply(changes(&resources(yaml).0));
+        self.index.apply(changes(&parse_resources(yaml).0));
     }
 
     /// Renders with the cache and asserts that the result equals an uncached render.
@@ -97,7 +97,7 @@ conf: {http: {rules: [{matches: [{path: {match: EXACT, value: /c}}], backends: [
 }
 
 fn first_route() -> Arc<Resource> {
-    let mut all = resources(RESOURCES).0.into_iter();
+    let mut all = parse_resources(RESOURCES).0.into_iter();
     all.find(|item| item.key.name == "first").unwrap()
 }
 
@@ -113,16 +113,16 @@ conf: {{http: {{rules: [{{matches: [{{path: {{match: PREFIX, value: {path}}}}}],
         )
     };
     let mut fixture = Fixture::new();
-    let good = fixture.render().resources;
+    let valid = fixture.render().resources;
     let first = first_route();
-    for bad in ["no-path", "none-either"] {
-        let now = resources(&route(bad, "b")).0.remove(0);
-        assert!(is_needed(&first, &now));
-        let last_known_good = (now.key.clone(), Some(first.spec.clone()));
-        let change = (now.key.clone(), Some(now));
+    for invalid_path in ["no-path", "none-either"] {
+        let updated = parse_resources(&route(invalid_path, "b")).0.remove(0);
+        assert!(is_needed(&first, &updated));
+        let last_known_good = (updated.key.clone(), Some(first.spec.clone()));
+        let change = (updated.key.clone(), Some(updated));
         fixture.index.apply_with([last_known_good], [change]);
         let rendered = fixture.render();
-        assert_eq!(rendered.resources, good);
+        assert_eq!(rendered.resources, valid);
         let mut reasons = rendered.errors.iter().map(|error| &*error.reason);
         assert!(
             reasons.any(|reason| reason == "the last known good version is still being served")
@@ -136,7 +136,7 @@ conf: {{http: {{rules: [{{matches: [{{path: {{match: PREFIX, value: {path}}}}}],
             "{outcome:?}"
         );
     }
-    let other = resources(&route("/other", "b")).0.remove(0);
+    let other = parse_resources(&route("/other", "b")).0.remove(0);
     assert!(!is_needed(&first, &other));
     let change = (other.key.clone(), Some(other));
     fixture
@@ -144,7 +144,7 @@ conf: {{http: {{rules: [{{matches: [{{path: {{match: PREFIX, value: {path}}}}}],
         .apply_with([(first.key.clone(), None)], [change]);
     let rendered = fixture.render();
     assert!(rendered.errors.is_empty());
-    assert_ne!(rendered.resources, good);
+    assert_ne!(rendered.resources, valid);
 }
 
 #[test]
@@ -153,8 +153,8 @@ fn last_known_good_route_is_dropped_when_selectors_change() {
 name: first
 selectors: [{match: {other: 'yes'}}]
 conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: no-path}}], backends: [{destination: {kuma.io/service: a}}]}]}}";
-    let now = resources(moved).0.remove(0);
-    assert!(!is_needed(&first_route(), &now));
+    let updated = parse_resources(moved).0.remove(0);
+    assert!(!is_needed(&first_route(), &updated));
 }
 
 #[test]

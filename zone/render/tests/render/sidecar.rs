@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use torii_mesh::{Index, ProxyId};
 use torii_render::{DataplaneFeatures, Rendered, TypeUrl, render_sidecar};
 
-use crate::support::{changes, lines, of_type, resources};
+use crate::support::{changes, parse_resources, problem_lines, resources_as_json};
 
 mod envoy;
 mod http;
@@ -18,7 +18,7 @@ const PERMISSIVE: &str = "type: Mesh
 name: default
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin, mode: PERMISSIVE}]}
 ";
-const OFF: &str = "type: Mesh
+const MTLS_OFF: &str = "type: Mesh
 name: default
 mtls: {backends: [{name: ca, type: builtin}]}
 ";
@@ -67,7 +67,7 @@ pub(crate) fn rendered(documents: &[&str]) -> Rendered {
 
 /// Like [`rendered`], with the given data plane features.
 pub(crate) fn rendered_for(features: &DataplaneFeatures, documents: &[&str]) -> Rendered {
-    let (all, unknown) = resources(&documents.join("\n---\n"));
+    let (all, unknown) = parse_resources(&documents.join("\n---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut keys = all.iter().map(|resource| &resource.key);
     let dataplane = keys.find(|key| key.kind.as_str() == "Dataplane").unwrap();
@@ -84,7 +84,7 @@ pub(crate) fn rendered_for(features: &DataplaneFeatures, documents: &[&str]) -> 
 fn listener(documents: &[&str]) -> Value {
     let rendered = rendered(documents);
     assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
-    let mut listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let mut listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     assert_eq!(listeners.len(), 1);
     let name = listeners.keys().next().unwrap().clone();
     listeners.remove(&name).unwrap()
@@ -104,13 +104,13 @@ fn manager(documents: &[&str]) -> Value {
     last["typedConfig"].take()
 }
 
-fn typed(name: &str, message: &str, mut config: Value) -> Value {
+fn typed_filter(name: &str, message: &str, mut config: Value) -> Value {
     config["@type"] = json!(format!("type.googleapis.com/{message}"));
     json!({"name": name, "typedConfig": config})
 }
 
 fn tcp_proxy() -> Value {
-    typed(
+    typed_filter(
         "envoy.filters.network.tcp_proxy",
         "envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy",
         json!({"cluster": "localhost:9090", "idleTimeout": "7200s", "statPrefix": "localhost_9090"}),
@@ -118,7 +118,7 @@ fn tcp_proxy() -> Value {
 }
 
 fn rbac(rules: Value) -> Value {
-    typed(
+    typed_filter(
         "envoy.filters.network.rbac",
         "envoy.extensions.filters.network.rbac.v3.RBAC",
         json!({"rules": rules, "statPrefix": "inbound_127_0_0_2_8080."}),
@@ -127,7 +127,7 @@ fn rbac(rules: Value) -> Value {
 
 /// Returns the no-op fault filter that is present without any policy.
 fn noop_fault_filter() -> Value {
-    typed(
+    typed_filter(
         "envoy.filters.http.fault",
         "envoy.extensions.filters.http.fault.v3.HTTPFault",
         json!({}),
@@ -136,7 +136,7 @@ fn noop_fault_filter() -> Value {
 
 /// Returns the no-op rate limit filter that is present without any policy.
 fn noop_rate_limit_filter() -> Value {
-    typed(
+    typed_filter(
         "envoy.filters.http.local_ratelimit",
         "envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit",
         json!({"statPrefix": "rate_limit"}),
@@ -149,16 +149,16 @@ fn outbound_cannot_replace_application_cluster() {
     let outbound =
         "networking: {outbound: [{port: 1, tags: {kuma.io/service: 'localhost:9090'}}], ";
     let dataplane = inbound("http").replace("networking: {", outbound);
-    let clusters = of_type(&rendered(&[&dataplane]).resources, TypeUrl::Cluster);
+    let clusters = resources_as_json(&rendered(&[&dataplane]).resources, TypeUrl::Cluster);
     assert_eq!(clusters.len(), 2, "{clusters:#?}");
     assert!(clusters["localhost:9090"]["loadAssignment"].is_object());
 }
 
 #[test]
 fn inbound_without_mtls_has_plaintext_listener_and_local_cluster() {
-    let rendered = rendered(&[OFF, &inbound("tcp"), ALLOW_WEB]);
+    let rendered = rendered(&[MTLS_OFF, &inbound("tcp"), ALLOW_WEB]);
     assert_eq!(
-        of_type(&rendered.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"],
+        resources_as_json(&rendered.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"],
         json!({
             "name": "inbound:127.0.0.2:8080",
             "address": {"socketAddress": {"address": "127.0.0.2", "portValue": 8080}},
@@ -172,7 +172,7 @@ fn inbound_without_mtls_has_plaintext_listener_and_local_cluster() {
         })
     );
     assert_eq!(
-        of_type(&rendered.resources, TypeUrl::Cluster)["localhost:9090"],
+        resources_as_json(&rendered.resources, TypeUrl::Cluster)["localhost:9090"],
         json!({
             "name": "localhost:9090",
             "altStatName": "localhost_9090",
@@ -242,7 +242,8 @@ fn mtls_without_permission_denies_all() {
 #[test]
 fn permissive_mtls_detects_mesh_traffic_by_alpn() {
     let rendered = rendered(&[PERMISSIVE, &inbound("tcp"), ALLOW_WEB]);
-    let listener = &of_type(&rendered.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
+    let listener =
+        &resources_as_json(&rendered.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
     assert_eq!(
         listener["listenerFilters"][0]["name"],
         "envoy.filters.listener.tls_inspector"
@@ -299,7 +300,7 @@ fn permissive_mtls_supports_server_first_protocols() {
 #[test]
 fn non_http_protocol_uses_tcp_proxy() {
     for protocol in ["kafka", "something"] {
-        let listener = listener(&[OFF, &inbound(protocol), LIMIT, DELAY]);
+        let listener = listener(&[MTLS_OFF, &inbound(protocol), LIMIT, DELAY]);
         assert_eq!(listener["filterChains"][0]["filters"], json!([tcp_proxy()]));
     }
 }
@@ -318,18 +319,18 @@ networking:
   - {port: 83, address: 'fd00::1', tags: {kuma.io/service: four}}
   - {port: 49151, tags: {kuma.io/service: none}}
 ";
-    let rendered = rendered(&[OFF, dataplane]);
-    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
-    let from = |cluster: &str| {
+    let rendered = rendered(&[MTLS_OFF, dataplane]);
+    let clusters = resources_as_json(&rendered.resources, TypeUrl::Cluster);
+    let source_address = |cluster: &str| {
         let bound = &clusters[cluster]["upstreamBindConfig"]["sourceAddress"]["address"];
         bound.as_str().map(ToOwned::to_owned)
     };
-    assert_eq!(from("localhost:80").as_deref(), Some("127.0.0.6"));
-    assert_eq!(from("localhost:83").as_deref(), Some("::6"));
-    assert_eq!(from("localhost:8080"), None);
-    assert_eq!(from("localhost:8082"), None);
+    assert_eq!(source_address("localhost:80").as_deref(), Some("127.0.0.6"));
+    assert_eq!(source_address("localhost:83").as_deref(), Some("::6"));
+    assert_eq!(source_address("localhost:8080"), None);
+    assert_eq!(source_address("localhost:8082"), None);
     assert_eq!(clusters["localhost:8082"]["type"], "STRICT_DNS");
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     let names = listeners.keys().map(String::as_str);
     let names: Vec<_> = names.filter(|name| name.starts_with("inbound:")).collect();
     assert_eq!(
@@ -352,14 +353,14 @@ networking:
 #[test]
 fn two_workloads_on_same_port_get_separate_clusters() {
     let rendered = rendered(&[
-        OFF,
+        MTLS_OFF,
         &dataplane(
             "{port: 80, servicePort: 9090, tags: {kuma.io/service: a}},
              {port: 81, servicePort: 9090, tags: {kuma.io/service: b}},
              {port: 82, servicePort: 9090, serviceAddress: 127.0.0.9, tags: {kuma.io/service: c}}",
         ),
     ]);
-    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
+    let clusters = resources_as_json(&rendered.resources, TypeUrl::Cluster);
     let names: Vec<_> = clusters.keys().map(String::as_str).collect();
     assert_eq!(names, ["localhost:9090", "localhost:9090-2"]);
     let third = rendered
@@ -371,14 +372,18 @@ fn two_workloads_on_same_port_get_separate_clusters() {
 #[test]
 fn two_services_on_same_port_are_served_with_note() {
     let all = rendered(&[
-        OFF,
+        MTLS_OFF,
         &dataplane(
             "{port: 8080, tags: {kuma.io/service: shop}},
              {port: 8080, tags: {kuma.io/service: shop-headless}}",
         ),
     ]);
     assert!(all.errors.is_empty(), "{:?}", all.errors);
-    assert!(lines(&all.notes).join("\n").contains("service 'shop'"));
+    assert!(
+        problem_lines(&all.notes)
+            .join("\n")
+            .contains("service 'shop'")
+    );
     assert_eq!(all.resources.len(), 2);
 }
 
@@ -386,7 +391,7 @@ fn two_services_on_same_port_are_served_with_note() {
 fn invalid_inbound_or_policy_does_not_affect_others() {
     let limit = LIMIT.replace("10s", "10ms");
     let all = rendered(&[
-        OFF,
+        MTLS_OFF,
         &dataplane(
             "{port: 8080, servicePort: 9090, tags: {kuma.io/service: backend, kuma.io/protocol: http}},
              {port: 8080, tags: {kuma.io/service: backend}},
@@ -397,7 +402,7 @@ fn invalid_inbound_or_policy_does_not_affect_others() {
         &limit,
         DELAY,
     ]);
-    let errors = lines(&all.errors).join("\n");
+    let errors = problem_lines(&all.errors).join("\n");
     for message in [
         "networking.inbound[1].port: an earlier inbound",
         "networking.inbound[2].address: cannot listen on 'here.local'",
@@ -409,7 +414,7 @@ fn invalid_inbound_or_policy_does_not_affect_others() {
     }
     assert_eq!(all.errors.len(), 5, "{errors}");
     assert_eq!(all.resources.len(), 2);
-    let listener = &of_type(&all.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
+    let listener = &resources_as_json(&all.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
     let manager = &listener["filterChains"][0]["filters"][0]["typedConfig"];
     assert_eq!(
         manager["httpFilters"][0]["name"],

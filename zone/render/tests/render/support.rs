@@ -15,14 +15,14 @@ use torii_render::{Rendered, TypeUrl, XdsResourceError, XdsSnapshot, render_gate
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 
-use static_envoy::Static;
-pub(crate) use static_envoy::refusal;
+use static_envoy::StaticResources;
+pub(crate) use static_envoy::validation_error;
 pub(crate) use torii_testing::envoy;
 
 /// Parses the documents in `yaml` in order. Returns the resources, and the kinds of the documents
 /// that were skipped as unknown.
-pub(crate) fn resources(yaml: &str) -> (Vec<Arc<Resource>>, Vec<String>) {
-    let mut known = Vec::new();
+pub(crate) fn parse_resources(yaml: &str) -> (Vec<Arc<Resource>>, Vec<String>) {
+    let mut parsed = Vec::new();
     let mut unknown = Vec::new();
     for (i, text) in yaml.split("\n---\n").enumerate() {
         let kind = text
@@ -38,7 +38,7 @@ pub(crate) fn resources(yaml: &str) -> (Vec<Arc<Resource>>, Vec<String>) {
                 revision: Revision(i as u64 + 1),
                 time: Timestamp::UNIX_EPOCH,
             };
-            known.push(Arc::new(Resource {
+            parsed.push(Arc::new(Resource {
                 key: document.resource.key,
                 labels: document.resource.labels,
                 spec: document.resource.spec,
@@ -47,7 +47,7 @@ pub(crate) fn resources(yaml: &str) -> (Vec<Arc<Resource>>, Vec<String>) {
             }));
         }
     }
-    (known, unknown)
+    (parsed, unknown)
 }
 
 /// Returns the changes that create these resources in order.
@@ -60,7 +60,7 @@ pub(crate) fn changes(
 }
 
 /// Renders the configuration of a gateway in mesh `default`.
-pub(crate) fn rendered(resources: &[Arc<Resource>], proxy: &str) -> Rendered {
+pub(crate) fn render_gateway_proxy(resources: &[Arc<Resource>], proxy: &str) -> Rendered {
     let mut index = Index::new("").with_placeholders();
     index.apply(changes(resources));
     let id = ProxyId {
@@ -71,7 +71,7 @@ pub(crate) fn rendered(resources: &[Arc<Resource>], proxy: &str) -> Rendered {
 }
 
 /// Returns the resources of one type as JSON, by name.
-pub(crate) fn of_type(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, Value> {
+pub(crate) fn resources_as_json(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, Value> {
     let entries = snapshot.of_type(type_url).map(|resource| {
         let json = descriptor::to_json(type_url.as_str(), &resource.body).unwrap();
         (resource.name.clone(), json)
@@ -80,21 +80,21 @@ pub(crate) fn of_type(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, 
 }
 
 /// Formats each error or note as one line.
-pub(crate) fn lines(errors: &[XdsResourceError]) -> Vec<String> {
+pub(crate) fn problem_lines(errors: &[XdsResourceError]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
 /// Builds a static bootstrap with the same listeners, routes, clusters, endpoints and secrets.
 pub(crate) fn bootstrap(snapshot: &XdsSnapshot) -> Value {
-    let mut secrets = of_type(snapshot, TypeUrl::Secret);
+    let mut secrets = resources_as_json(snapshot, TypeUrl::Secret);
     secrets.values_mut().for_each(replace_placeholders);
-    let all = Static {
-        listeners: of_type(snapshot, TypeUrl::Listener),
-        routes: of_type(snapshot, TypeUrl::Route),
-        clusters: of_type(snapshot, TypeUrl::Cluster),
-        endpoints: of_type(snapshot, TypeUrl::Endpoint),
+    let all = StaticResources {
+        listeners: resources_as_json(snapshot, TypeUrl::Listener),
+        routes: resources_as_json(snapshot, TypeUrl::Route),
+        clusters: resources_as_json(snapshot, TypeUrl::Cluster),
+        endpoints: resources_as_json(snapshot, TypeUrl::Endpoint),
         secrets,
-        runtimes: of_type(snapshot, TypeUrl::Runtime),
+        runtimes: resources_as_json(snapshot, TypeUrl::Runtime),
     };
     all.bootstrap()
 }
@@ -138,7 +138,7 @@ pub(crate) fn golden_inputs() -> BTreeMap<String, String> {
 pub(crate) fn golden_resources(input: &str) -> Vec<Arc<Resource>> {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/common");
     let common = std::fs::read_to_string(dir.join("dataplanes.yaml")).unwrap();
-    let (mut all, _) = resources(&common);
-    all.extend(resources(input).0);
+    let (mut all, _) = parse_resources(&common);
+    all.extend(parse_resources(input).0);
     all
 }

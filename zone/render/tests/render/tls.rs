@@ -15,7 +15,7 @@ use torii_render::{TypeUrl, XdsResource};
 use torii_resource::kinds;
 use torii_resource::tags::Tags;
 
-use crate::support::{envoy, refusal, resources};
+use crate::support::{envoy, parse_resources, validation_error};
 
 #[test]
 fn server_secret_matches_kuma_golden_file() {
@@ -24,7 +24,7 @@ fn server_secret_matches_kuma_golden_file() {
     };
     let dir = shared.join("golden/gateway/tls/tcp-route");
     let inputs = std::fs::read_to_string(dir.join("inputs.yaml")).unwrap();
-    let (all, _) = resources(&inputs);
+    let (all, _) = parse_resources(&inputs);
     let input = all
         .iter()
         .find(|item| item.key.name == "echo-example-com-server-cert");
@@ -51,13 +51,13 @@ fn secret_json(resource: &XdsResource) -> Value {
     descriptor::to_json(TypeUrl::Secret.as_str(), &resource.body).unwrap()
 }
 
-fn file(name: &str) -> Vec<u8> {
+fn read_fixture(name: &str) -> Vec<u8> {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/tls");
     std::fs::read(dir.join(name)).unwrap()
 }
 
-fn text(name: &str) -> String {
-    String::from_utf8(file(name)).unwrap()
+fn read_fixture_text(name: &str) -> String {
+    String::from_utf8(read_fixture(name)).unwrap()
 }
 
 /// Builds a static bootstrap from secrets and the transport sockets of listeners and clusters.
@@ -93,7 +93,7 @@ fn bootstrap(secrets: &[Value], listeners: &[Value], clusters: &[Value]) -> Valu
     })
 }
 
-fn socket(socket: &TransportSocket) -> Value {
+fn socket_json(socket: &TransportSocket) -> Value {
     descriptor::to_json(
         "envoy.config.core.v3.TransportSocket",
         &socket.encode_to_vec(),
@@ -116,16 +116,21 @@ fn envoy_accepts_every_valid_certificate() {
         ("secp384r1.crt", "secp384r1.key"),
         ("secp521r1.crt", "secp521r1.key"),
     ] {
-        let pem = [file(certificate), file(key)].concat();
+        let pem = [read_fixture(certificate), read_fixture(key)].concat();
         let parsed = ServerCertificate::parse(&pem).unwrap();
         let name = SecretName::server(
             &CertificateSource::Secret(&format!("{certificate}-{key}")),
             &parsed,
         );
         secrets.push(secret_json(&secret::server(&name, &parsed)));
-        sockets.push(socket(&context::downstream(&[name], true).unwrap().socket));
+        sockets.push(socket_json(
+            &context::downstream(&[name], true).unwrap().socket,
+        ));
     }
-    assert_eq!(refusal(&envoy, bootstrap(&secrets, &sockets, &[])), None);
+    assert_eq!(
+        validation_error(&envoy, bootstrap(&secrets, &sockets, &[])),
+        None
+    );
 }
 
 /// The checks that go beyond Kuma's mirror Envoy's, so Envoy must reject whatever they reject.
@@ -145,13 +150,13 @@ fn envoy_rejects_every_invalid_certificate() {
         ("ec-signs-certificates-only.crt", "prime256v1.key"),
     ] {
         let label = format!("{certificate} {key}");
-        let pem = [file(certificate), file(key)].concat();
+        let pem = [read_fixture(certificate), read_fixture(key)].concat();
         assert!(ServerCertificate::parse(&pem).is_err(), "{label}");
         let secret = json!({
             "name": "cert",
             "tlsCertificate": {
-                "certificateChain": {"inlineString": text(certificate)},
-                "privateKey": {"inlineString": text(key)},
+                "certificateChain": {"inlineString": read_fixture_text(certificate)},
+                "privateKey": {"inlineString": read_fixture_text(key)},
             },
         });
         let listener = json!({
@@ -162,7 +167,7 @@ fn envoy_rejects_every_invalid_certificate() {
             },
         });
         assert!(
-            refusal(&envoy, bootstrap(&[secret], &[listener], &[])).is_some(),
+            validation_error(&envoy, bootstrap(&[secret], &[listener], &[])).is_some(),
             "{label}"
         );
     }
@@ -172,9 +177,9 @@ fn envoy_rejects_every_invalid_certificate() {
 fn envoy_accepts_every_tls_context() {
     let Some(envoy) = envoy() else { return };
     let (ca, certificate, key) = (
-        file("secp384r1.crt"),
-        file("prime256v1.crt"),
-        file("prime256v1.key"),
+        read_fixture("secp384r1.crt"),
+        read_fixture("prime256v1.crt"),
+        read_fixture("prime256v1.key"),
     );
     let bundle = CaBundle::parse(&ca).unwrap();
     let pair = [certificate.clone(), key.clone()].concat();
@@ -184,8 +189,8 @@ fn envoy_accepts_every_tls_context() {
         secret::server(&name, &server),
         secret::identity(
             "m",
-            &text("prime256v1.crt"),
-            &SecretString::new(text("prime256v1.key")),
+            &read_fixture_text("prime256v1.crt"),
+            &SecretString::new(read_fixture_text("prime256v1.key")),
         ),
         secret::ca("m", &bundle),
         secret::ca_of_all_meshes([&bundle], &bundle),
@@ -204,8 +209,8 @@ fn envoy_accepts_every_tls_context() {
     let full = ExternalTls {
         server_name: Some("other.com"),
         allow_renegotiation: true,
-        ca: Some(Pem::Given(&ca)),
-        client: Some((Pem::Given(&certificate), Pem::Given(&key))),
+        ca: Some(Pem::Data(&ca)),
+        client: Some((Pem::Data(&certificate), Pem::Data(&key))),
         ..plain
     };
     let clusters = [
@@ -235,8 +240,8 @@ fn envoy_accepts_every_tls_context() {
     ];
     let bootstrap = bootstrap(
         &secrets.each_ref().map(secret_json),
-        &listeners.each_ref().map(|item| socket(&item.socket)),
-        &clusters.each_ref().map(socket),
+        &listeners.each_ref().map(|item| socket_json(&item.socket)),
+        &clusters.each_ref().map(socket_json),
     );
-    assert_eq!(refusal(&envoy, bootstrap), None);
+    assert_eq!(validation_error(&envoy, bootstrap), None);
 }

@@ -8,7 +8,9 @@ use torii_mesh::{Index, ProxyId};
 use torii_render::tls::SecretString;
 use torii_render::{ProxyIdentity, Rendered, TypeUrl, render_ingress};
 
-use crate::support::{bootstrap, changes, envoy, lines, of_type, resources};
+use crate::support::{
+    bootstrap, changes, envoy, parse_resources, problem_lines, resources_as_json,
+};
 
 const ACCEPTOR: &str = "type: ZoneIngress
 name: hub
@@ -30,7 +32,7 @@ networking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: bac
 
 /// Renders the configuration of ingress `name` in `zone`, given these documents.
 fn rendered(zone: &str, name: &str, documents: &[&str]) -> Rendered {
-    let (resources, unknown) = resources(&documents.join("\n---\n"));
+    let (resources, unknown) = parse_resources(&documents.join("\n---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut index = Index::new(zone);
     index.apply(changes(&resources));
@@ -50,8 +52,8 @@ fn names(rendered: &Rendered, type_url: TypeUrl) -> Vec<String> {
 #[test]
 fn initiator_binds_no_port_and_routes_tunnels_to_internal_listener() {
     let rendered = rendered("hidden", "out", &[ACCEPTOR, INITIATOR, SERVICE]);
-    assert_eq!(lines(&rendered.errors), [""; 0]);
-    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    assert_eq!(problem_lines(&rendered.errors), [""; 0]);
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
     let [inbound, tunnel] =
         ["inbound:tunnels", "tunnel-192.0.2.1-9000"].map(|name| &listeners[name]);
     assert_eq!(listeners.len(), 2);
@@ -62,7 +64,7 @@ fn initiator_binds_no_port_and_routes_tunnels_to_internal_listener() {
     );
     let address = tunnel["address"]["socketAddress"]["address"].as_str();
     assert!(address.unwrap().starts_with("rc://out-"), "{address:?}");
-    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
+    let clusters = resources_as_json(&rendered.resources, TypeUrl::Cluster);
     let inside = &clusters["tunnel:inside"]["loadAssignment"]["endpoints"][0]["lbEndpoints"][0];
     assert_eq!(
         inside["endpoint"]["address"]["envoyInternalAddress"]["serverListenerName"],
@@ -75,7 +77,7 @@ fn initiator_binds_no_port_and_routes_tunnels_to_internal_listener() {
     );
     // Both ends must use the same id.
     let acceptor = self::rendered("west", "hub", &[ACCEPTOR, INITIATOR]);
-    let acceptor_listeners = of_type(&acceptor.resources, TypeUrl::Listener);
+    let acceptor_listeners = resources_as_json(&acceptor.resources, TypeUrl::Listener);
     let chain = &acceptor_listeners["tunnels:127.0.0.1:9000"]["filterChains"][0];
     assert_eq!(
         chain["filterChainMatch"]["serverNames"],
@@ -95,7 +97,7 @@ fn acceptor_listens_for_tunnels_only_with_initiator() {
         ["inbound:127.0.0.1:10001"]
     );
     let rendered = rendered("west", "hub", &[ACCEPTOR, INITIATOR]);
-    assert_eq!(lines(&rendered.errors), [""; 0]);
+    assert_eq!(problem_lines(&rendered.errors), [""; 0]);
     assert_eq!(
         names(&rendered, TypeUrl::Listener),
         [
@@ -110,7 +112,7 @@ fn acceptor_listens_for_tunnels_only_with_initiator() {
 #[test]
 fn initiator_without_acceptor_reports_missing_label() {
     let rendered = rendered("hidden", "out", &[INITIATOR]);
-    let errors = lines(&rendered.errors);
+    let errors = problem_lines(&rendered.errors);
     assert_eq!(errors.len(), 1);
     assert!(errors[0].contains("torii.io/tunnel-port"), "{errors:?}");
 }

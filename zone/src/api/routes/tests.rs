@@ -49,7 +49,7 @@ impl Fixture {
             inventory: ProxyInventory::new(
                 admission.engine.status(),
                 admission.snapshots.clone(),
-                admission.reports.clone(),
+                admission.status_table.clone(),
             ),
             kds_status: Arc::new(watch::Sender::new(KdsClientStatus::default())),
             reconnect: Arc::new(Notify::new()),

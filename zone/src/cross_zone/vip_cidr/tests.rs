@@ -97,8 +97,8 @@ fn rejects_cidr_that_overlaps_addresses_in_use() {
     assert_eq!(conflict("10.9.0.0/16", None), "");
     assert_eq!(conflict("10.9.0.0/16", Some("192.168.0.1")), "");
     for (range, kubernetes, reason) in [
-        ("10.1.0.0/16", None, "own address 10.1.3.4"),
-        ("10.1.3.0/24", None, "own address 10.1.3.4"),
+        ("10.1.0.0/16", None, "local address 10.1.3.4"),
+        ("10.1.3.0/24", None, "local address 10.1.3.4"),
         (
             "10.100.0.0/16",
             Some("10.96.0.1"),
@@ -113,8 +113,8 @@ fn rejects_cidr_that_overlaps_addresses_in_use() {
         ("172.17.0.0/16", None, "has the address 172.17.0.1"),
         ("172.18.0.0/16", None, "has the address 172.18.0.1"),
         ("172.19.0.0/16", None, "has the address 172.19.0.1"),
-        ("fd00::/64", None, "own address fd00::4"),
-        ("10.9.0.0/16,fd00::/32", None, "own address fd00::4"),
+        ("fd00::/64", None, "local address fd00::4"),
+        ("10.9.0.0/16,fd00::/32", None, "local address fd00::4"),
         (
             "fd00:0:0:80::/64",
             Some("192.168.0.1"),

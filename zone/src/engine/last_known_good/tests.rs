@@ -79,7 +79,7 @@ impl Fixture {
         };
         let resources = batch.changes.iter();
         let resources = resources.map(|change| (change.key.clone(), change.after.clone()));
-        self.index.apply_with(changed(&batch), resources);
+        self.index.apply_with(changed_versions(&batch), resources);
     }
 
     /// Renders the gateway, and checks that an index rebuilt from the store gives the same result
@@ -98,10 +98,10 @@ impl Fixture {
             .into_iter()
             .map(|resource| (resource.key.clone(), Some(resource)));
         rebuilt.apply(reversed);
-        rebuilt.apply_with(all(&view).map(|(key, spec)| (key, Some(spec))), []);
+        rebuilt.apply_with(all_versions(&view).map(|(key, spec)| (key, Some(spec))), []);
         assert_eq!(incremental, render_gateway(&rebuilt.view(&id).unwrap()));
         let mut restarted = Index::new("east");
-        restarted.replace_with(all(&view), view.iter().cloned());
+        restarted.replace_with(all_versions(&view), view.iter().cloned());
         assert_eq!(incremental, render_gateway(&restarted.view(&id).unwrap()));
         incremental
     }
@@ -109,7 +109,7 @@ impl Fixture {
     /// Returns the names of the saved last known good versions.
     fn saved_versions(&self) -> Vec<String> {
         let view = self.store.view();
-        all(&view).map(|(key, _)| key.name).collect()
+        all_versions(&view).map(|(key, _)| key.name).collect()
     }
 
     async fn restart(self) -> Self {
@@ -118,7 +118,7 @@ impl Fixture {
         let store = open(self.dir.path()).await;
         let view = store.view();
         let mut index = Index::new("east");
-        index.replace_with(all(&view), view.iter().cloned());
+        index.replace_with(all_versions(&view), view.iter().cloned());
         Self {
             store,
             index,
@@ -153,26 +153,26 @@ async fn invalid_certificate_falls_back_to_last_known_good_across_restart() {
     let mut fixture = Fixture::new(GATEWAY).await;
     let (chain, key) = certificate("a.com");
     fixture.put(&secret("of-a", &(chain.clone() + &key))).await;
-    let good = fixture.render();
-    assert_eq!(reasons(&good), "");
+    let valid = fixture.render();
+    assert_eq!(reasons(&valid), "");
     // First without the private key, then without any PEM block.
-    for bad in [&*chain, "nothing"] {
-        fixture.put(&secret("of-a", bad)).await;
-        let bad = fixture.render();
-        assert_eq!(bad.resources, good.resources);
+    for invalid in [&*chain, "nothing"] {
+        fixture.put(&secret("of-a", invalid)).await;
+        let invalid = fixture.render();
+        assert_eq!(invalid.resources, valid.resources);
         assert!(
-            reasons(&bad).contains("the last good one is still served"),
-            "{bad:?}"
+            reasons(&invalid).contains("the last known good version is still being served"),
+            "{invalid:?}"
         );
     }
     let mut fixture = fixture.restart().await;
-    assert_eq!(fixture.render().resources, good.resources);
+    assert_eq!(fixture.render().resources, valid.resources);
 
     let (chain, key) = certificate("a.com");
     fixture.put(&secret("of-a", &(chain + &key))).await;
     let new = fixture.render();
     assert_eq!(reasons(&new), "");
-    assert_ne!(new.resources, good.resources);
+    assert_ne!(new.resources, valid.resources);
     assert!(
         fixture.saved_versions().is_empty(),
         "an unused private key must not be retained"
@@ -205,20 +205,20 @@ networking: {{address: 'example.com:443', tls: {{enabled: true, caCert: {{inline
     fixture
         .put(&resources(&(chain.clone() + &key), &chain, "/"))
         .await;
-    let good = fixture.render();
-    assert_eq!(reasons(&good), "");
-    assert_eq!(good.resources.of_type(TypeUrl::Cluster).len(), 1);
+    let valid = fixture.render();
+    assert_eq!(reasons(&valid), "");
+    assert_eq!(valid.resources.of_type(TypeUrl::Cluster).len(), 1);
     fixture.put(&resources("nothing", "nothing", "/")).await;
-    assert_eq!(fixture.render().resources, good.resources);
+    assert_eq!(fixture.render().resources, valid.resources);
     assert_eq!(fixture.saved_versions(), ["out", "gw"]);
     // Other changes in the same write still take effect.
     fixture.put(&resources("nothing", "nothing", "/new")).await;
-    assert_ne!(fixture.render().resources, good.resources);
+    assert_ne!(fixture.render().resources, valid.resources);
     let mut fixture = fixture.restart().await;
     fixture
         .put(&resources(&(chain.clone() + &key), &chain, "/"))
         .await;
-    assert_eq!(fixture.render(), good);
+    assert_eq!(fixture.render(), valid);
     assert!(fixture.saved_versions().is_empty());
 }
 
@@ -293,16 +293,16 @@ conf: {{http: {{rules: [{{matches: [{{path: {{match: PREFIX, value: {path}}}}}],
     };
     let mut fixture = Fixture::new(GATEWAY).await;
     fixture.put(&route("/a")).await;
-    let good = fixture.render();
-    for bad in ["no-path", "none-either"] {
-        fixture.put(&route(bad)).await;
-        assert_eq!(fixture.render().resources, good.resources);
+    let valid = fixture.render();
+    for invalid in ["no-path", "none-either"] {
+        fixture.put(&route(invalid)).await;
+        assert_eq!(fixture.render().resources, valid.resources);
     }
     let mut fixture = fixture.restart().await;
-    assert_eq!(fixture.render().resources, good.resources);
+    assert_eq!(fixture.render().resources, valid.resources);
     fixture.delete::<MeshGatewayRoute>("r").await;
     assert!(fixture.saved_versions().is_empty());
-    assert_ne!(fixture.render().resources, good.resources);
+    assert_ne!(fixture.render().resources, valid.resources);
 }
 
 #[tokio::test]
@@ -315,5 +315,5 @@ async fn oversized_version_is_not_saved() {
     assert_eq!(reasons(&fixture.render()), "");
     fixture.put(&secret("of-a", "nothing")).await;
     assert!(fixture.saved_versions().is_empty());
-    assert!(reasons(&fixture.render()).contains("the listener is left out"));
+    assert!(reasons(&fixture.render()).contains("the listener is not served"));
 }

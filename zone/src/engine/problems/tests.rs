@@ -24,8 +24,8 @@ fn error_shared_by_proxies_is_one_problem() {
         error("two", Severity::Degraded),
     ];
     for name in ["a", "b", "c"] {
-        assert!(errors.put(&id(name), two_resources.clone()));
-        assert!(!errors.put(&id(name), two_resources.clone()));
+        assert!(errors.set(&id(name), two_resources.clone()));
+        assert!(!errors.set(&id(name), two_resources.clone()));
     }
     let list = |errors: &ConfigErrors| ProblemSources::default().list(errors);
     let problems = list(&errors);
@@ -35,7 +35,7 @@ fn error_shared_by_proxies_is_one_problem() {
         ("default/a", 2)
     );
 
-    assert!(errors.put(&id("a"), Vec::new()));
+    assert!(errors.set(&id("a"), Vec::new()));
     assert!(errors.remove(&id("b")));
     assert!(!errors.remove(&id("b")));
     assert_eq!(
@@ -50,12 +50,12 @@ fn error_shared_by_proxies_is_one_problem() {
 fn problems_are_sorted_by_severity() {
     let mut errors = ConfigErrors::default();
     let all = [Severity::Notice, Severity::Degraded].map(|severity| error("one", severity));
-    errors.put(&id("a"), all.to_vec());
+    errors.set(&id("a"), all.to_vec());
     let edge = |name: &str| ResourceKey::new("MeshGateway", "default", name);
     let sources = ProblemSources {
         shadowed: vec![ShadowedGateway {
             gateway: edge("edge"),
-            by: edge("second"),
+            shadowed_by: edge("second"),
             proxy: id("a"),
             is_tie: true,
         }],

@@ -195,7 +195,7 @@ async fn survives(before: &str, after: &str, with_change: bool) -> bool {
         .report_checkpoint(crate::engine::IdleCheckpoint {
             stored: checkpoint.clone(),
             checkpoint,
-            local: revision,
+            local_revision: revision,
         });
     let mut progress = zone.admission.engine.progress();
     let reached = progress.wait_for(|progress| {

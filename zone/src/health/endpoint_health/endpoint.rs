@@ -46,11 +46,11 @@ impl Counts {
 pub(crate) struct EndpointHealth {
     in_flight: u64,
     /// The last report with activity on this endpoint.
-    last: Option<Report>,
+    last_report: Option<Report>,
     /// Connection failures since the last successful connection.
     connect_failures: u64,
     /// When the first of those failures was reported.
-    since: Option<Timestamp>,
+    unreachable_since: Option<Timestamp>,
     failing_checks: Option<FailingChecks>,
 }
 
@@ -112,13 +112,13 @@ impl EndpointHealth {
         });
         if serving {
             self.connect_failures = 0;
-            self.since = None;
+            self.unreachable_since = None;
         } else if connect_failures > 0 {
             self.connect_failures = self.connect_failures.saturating_add(connect_failures);
-            self.since.get_or_insert(now);
+            self.unreachable_since.get_or_insert(now);
         }
         if completed > 0 || counts.sent > 0 || connect_failures > 0 {
-            self.last = Some(Report {
+            self.last_report = Some(Report {
                 at: now,
                 // TCP connections count as sent but never as completed.
                 requests: completed.max(counts.sent.saturating_add(connect_failures)),
@@ -131,7 +131,7 @@ impl EndpointHealth {
     /// Returns why the endpoint is unhealthy, or `None` if it is healthy or its health is unknown.
     pub(crate) fn unhealthy_reason(&self) -> Option<UnhealthyReason> {
         let unreachable = self
-            .since
+            .unreachable_since
             .filter(|_| self.connect_failures >= FAILURE_THRESHOLD);
         let unreachable = unreachable.map(|since| UnhealthyReason {
             since,
@@ -153,7 +153,7 @@ impl EndpointHealth {
 
     /// Returns the time of the last report with activity on this endpoint.
     pub(crate) fn last_activity(&self) -> Option<Timestamp> {
-        self.last.map(|last| last.at)
+        self.last_report.map(|last| last.at)
     }
 
     /// Returns whether the endpoint accepts connections, or `None` if unknown.
@@ -161,19 +161,19 @@ impl EndpointHealth {
         if self.health_check_failure().is_some() {
             return Some(false);
         }
-        self.last.map(|_| self.connect_failures == 0)
+        self.last_report.map(|_| self.connect_failures == 0)
     }
 
     /// Describes the endpoint's health for `torii explain`.
     pub(crate) fn describe(&self) -> String {
-        let unreachable = self.since.map(|since| UnhealthyReason {
+        let unreachable = self.unreachable_since.map(|since| UnhealthyReason {
             since,
             from_health_check: false,
         });
         let unhealthy = unreachable
             .or_else(|| self.health_check_failure())
             .map(|unhealthy| unhealthy.to_string());
-        let Some(last) = self.last else {
+        let Some(last) = self.last_report else {
             return unhealthy.unwrap_or_else(|| "health unknown".to_owned());
         };
         let mut text = unhealthy.unwrap_or_else(|| "reachable".to_owned());
@@ -309,10 +309,10 @@ mod tests {
     fn tcp_health_uses_failures_reported_by_agent() {
         let health_after = |reports: &[(u64, u64, u64, bool)]| {
             let mut endpoint = EndpointHealth::default();
-            for (second, (sent, in_flight, failed, held_back)) in (1..).zip(reports) {
+            for (second, (sent, in_flight, failed, failed_health_check)) in (1..).zip(reports) {
                 let extra = ExtraEndpointStats {
                     connect_failures: *failed,
-                    failed_health_check: *held_back,
+                    failed_health_check: *failed_health_check,
                 };
                 let counts = Counts {
                     sent: *sent,

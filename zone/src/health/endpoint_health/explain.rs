@@ -26,11 +26,11 @@ pub(crate) fn add_health(
 /// Adds the endpoint health that `proxy` has reported, if any, to a sidecar's outbound explanation.
 pub(crate) fn add_outbound_health(
     explanation: &mut OutboundExplanation,
-    backends: &EndpointHealthTracker,
+    tracker: &EndpointHealthTracker,
     proxy: &ProxyId,
 ) {
     if let OutboundOutcome::Sent { backends: traces } = &mut explanation.outcome {
-        add_to_traces(traces, backends, proxy);
+        add_to_traces(traces, tracker, proxy);
     }
 }
 

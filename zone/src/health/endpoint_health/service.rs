@@ -57,25 +57,21 @@ pub(crate) fn degraded_services(
 }
 
 fn find_instance(unhealthy: &UnhealthyEndpoint, index: &Index) -> Option<Instance> {
-    let UnhealthyEndpoint {
-        proxy, key: place, ..
-    } = unhealthy;
+    let UnhealthyEndpoint { proxy, key, .. } = unhealthy;
     let (mesh, service) = mesh_and_service(unhealthy)?;
-    if place.service.starts_with("localhost:") {
-        return index.application(proxy, place.address.port().into());
+    if key.service.starts_with("localhost:") {
+        return index.application_instance(proxy, key.address.port().into());
     }
-    index.instance(mesh, service, place.address)
+    index.instance(mesh, service, key.address)
 }
 
 /// An ingress or egress serves all meshes, so its cluster names include the mesh.
 fn mesh_and_service(unhealthy: &UnhealthyEndpoint) -> Option<(&str, &str)> {
-    let UnhealthyEndpoint {
-        proxy, key: place, ..
-    } = unhealthy;
+    let UnhealthyEndpoint { proxy, key, .. } = unhealthy;
     if proxy.is_zone_proxy() {
-        place.service.split_once(':')
+        key.service.split_once(':')
     } else {
-        Some((&proxy.mesh, &place.service))
+        Some((&proxy.mesh, &key.service))
     }
 }
 
@@ -120,7 +116,7 @@ impl DegradedService {
     pub(crate) fn problem(&self) -> Problem {
         let Self {
             service,
-            oldest: (death, address, resource),
+            oldest: (unhealthy_reason, address, resource),
             unhealthy,
             total,
             ..
@@ -134,7 +130,8 @@ impl DegradedService {
             1 => "its only endpoint".to_owned(),
             _ => format!("{unhealthy} of {total} endpoints"),
         };
-        let reason = format!("{address} of service {service} is {death} ({share}): {fix}");
+        let reason =
+            format!("{address} of service {service} is {unhealthy_reason} ({share}): {fix}");
         let severity = if self.outage {
             Severity::Outage
         } else {

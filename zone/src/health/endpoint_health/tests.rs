@@ -1,7 +1,7 @@
 use jiff::Timestamp;
 
 use torii_mesh::Index;
-use torii_proto::envoy::config::core::v3::address::Address as Place;
+use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::core::v3::{Address, SocketAddress};
 use torii_proto::envoy::config::endpoint::v3::{
@@ -65,7 +65,7 @@ fn cluster(name: &str, endpoints: &[(&str, u32, u64, u64)]) -> ClusterStats {
         };
         UpstreamEndpointStats {
             address: Some(Address {
-                address: Some(Place::SocketAddress(socket)),
+                address: Some(AddressKind::SocketAddress(socket)),
             }),
             total_issued_requests: *sent,
             total_error_requests: *failed,

@@ -50,7 +50,7 @@ pub(crate) struct EndpointHealthTracker(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Id of the most recently opened stream.
+    /// ID of the most recently opened stream.
     last_stream_id: u64,
     proxies: BTreeMap<ProxyId, ProxyEndpoints>,
 }
@@ -58,7 +58,7 @@ struct State {
 /// State reported on a proxy's newest stream.
 #[derive(Debug, Default)]
 struct ProxyEndpoints {
-    stream: u64,
+    stream_id: u64,
     endpoints: BTreeMap<EndpointKey, EndpointHealth>,
     unhealthy: BTreeMap<EndpointKey, UnhealthyReason>,
 }
@@ -68,7 +68,7 @@ struct ProxyEndpoints {
 pub(crate) struct ReportObserver {
     tracker: EndpointHealthTracker,
     id: ProxyId,
-    stream: u64,
+    stream_id: u64,
 }
 
 impl EndpointHealthTracker {
@@ -76,16 +76,16 @@ impl EndpointHealthTracker {
     pub(crate) fn open(&self, id: &ProxyId) -> ReportObserver {
         let mut state = self.lock();
         state.last_stream_id += 1;
-        let stream = state.last_stream_id;
+        let stream_id = state.last_stream_id;
         let reported = ProxyEndpoints {
-            stream,
+            stream_id,
             ..ProxyEndpoints::default()
         };
         state.proxies.insert(id.clone(), reported);
         ReportObserver {
             tracker: self.clone(),
             id: id.clone(),
-            stream,
+            stream_id,
         }
     }
 
@@ -150,7 +150,8 @@ impl ReportObserver {
     pub(crate) fn report(&self, clusters: &[ClusterStats], now: Timestamp) -> bool {
         let mut state = self.tracker.lock();
         let reported = state.proxies.get_mut(&self.id);
-        let Some(reported) = reported.filter(|reported| reported.stream == self.stream) else {
+        let Some(reported) = reported.filter(|reported| reported.stream_id == self.stream_id)
+        else {
             return false;
         };
         // Envoy lists all of its clusters, but only the endpoints that had activity.
@@ -197,7 +198,7 @@ impl ReportObserver {
     pub(crate) fn close(&self) -> bool {
         let mut state = self.tracker.lock();
         let reported = state.proxies.get(&self.id);
-        let newest = reported.is_some_and(|reported| reported.stream == self.stream);
+        let newest = reported.is_some_and(|reported| reported.stream_id == self.stream_id);
         let reported = newest.then(|| state.proxies.remove(&self.id)).flatten();
         reported.is_some_and(|reported| !reported.unhealthy.is_empty())
     }

@@ -17,7 +17,7 @@ use torii_auth::TrustBundle;
 use torii_auth::tls::{Ca, ClientAuth, TlsIdentity, server_config};
 use torii_runtime::{ServeOptions, bind, serve_tls};
 
-use super::channel;
+use super::open_channel;
 use crate::config::ZoneFlags;
 
 /// Universal Kuma generates a self-signed server certificate that is its own CA (M7).
@@ -53,7 +53,7 @@ async fn connects_only_to_global_with_pinned_certificate() {
             ..ZoneFlags::default()
         };
         let config = flags.resolve().unwrap();
-        let connected = channel(&config, &TrustBundle::default(), &config.globals[0]).await;
+        let connected = open_channel(&config, &TrustBundle::default(), &config.globals[0]).await;
         assert_eq!(connected.is_ok(), trusted, "{connected:?}");
         stop.cancel();
     }

@@ -10,7 +10,9 @@ use torii_resource::meta::label;
 use torii_resource::{Kind, KindName, Resource};
 use torii_store::{Op, Store};
 
-use super::{IngestPlan, PendingFenceState, accept_global, conflicts, flush_checkpoint, plan};
+use super::{
+    IngestPlan, PendingFenceState, accept_global, flush_checkpoint, plan_ingest, updated_conflicts,
+};
 use crate::storage::replica;
 use crate::testing::TestZone;
 
@@ -67,7 +69,7 @@ fn summary(plan: &IngestPlan) -> Vec<(&str, bool)> {
 }
 
 fn plan_for(store: &Store, transaction: &Transaction) -> IngestPlan {
-    plan(&store.view(), transaction)
+    plan_ingest(&store.view(), transaction)
 }
 
 #[tokio::test]
@@ -122,14 +124,17 @@ async fn recovered_resource_keeps_self_registration() {
     }
     let zone = TestZone::new().await;
     let plan = plan_for(&zone.store, &transaction);
-    let marks: BTreeSet<_> = plan
+    let metadata_keys: BTreeSet<_> = plan
         .proposals
         .iter()
         .flat_map(|proposal| proposal.metadata.keys())
         .collect();
     for resource in &registered {
-        let mark = replica::registration_key(&ProxyId::from_key(&resource.key).unwrap());
-        assert!(marks.contains(&mark), "{mark} is not in {marks:?}");
+        let metadata_key = replica::registration_key(&ProxyId::from_key(&resource.key).unwrap());
+        assert!(
+            metadata_keys.contains(&metadata_key),
+            "{metadata_key} is not in {metadata_keys:?}"
+        );
     }
     zone.shutdown().await;
 }
@@ -137,9 +142,9 @@ async fn recovered_resource_keeps_self_registration() {
 #[tokio::test]
 async fn empty_checkpoint_is_deferred() {
     let zone = TestZone::synced().await;
-    let checkpoint_only = |mark: &str| Transaction {
+    let checkpoint_only = |checkpoint: &str| Transaction {
         fence_state: FenceState {
-            checkpoint: Some(mark.parse().unwrap()),
+            checkpoint: Some(checkpoint.parse().unwrap()),
             accepted_once: false,
         },
         ..Transaction::default()
@@ -149,14 +154,14 @@ async fn empty_checkpoint_is_deferred() {
     assert_eq!(plan.stored_checkpoint.unwrap().to_string(), "cluster/1/5");
     // Checkpoints of a different, restored or rolled-back global must be persisted, because fencing
     // compares against them.
-    for mark in ["other/1/9", "cluster/2/9", "cluster/1/4"] {
-        let plan = plan_for(&zone.store, &checkpoint_only(mark));
-        assert!(plan.stored_checkpoint.is_none(), "{mark}");
+    for checkpoint in ["other/1/9", "cluster/2/9", "cluster/1/4"] {
+        let plan = plan_for(&zone.store, &checkpoint_only(checkpoint));
+        assert!(plan.stored_checkpoint.is_none(), "{checkpoint}");
         assert!(
             plan.proposals[0]
                 .metadata
                 .contains_key(replica::FENCE_STATE_KEY),
-            "{mark}"
+            "{checkpoint}"
         );
     }
     let plan = plan_for(
@@ -184,28 +189,28 @@ async fn empty_checkpoint_is_deferred() {
 #[tokio::test]
 async fn flush_persists_deferred_checkpoint() {
     let zone = TestZone::synced().await;
-    let pending_at = |mark: &str| {
+    let pending_at = |checkpoint: &str| {
         PendingFenceState::new(Some(FenceState {
-            checkpoint: Some(mark.parse().unwrap()),
+            checkpoint: Some(checkpoint.parse().unwrap()),
             accepted_once: false,
         }))
     };
     let stored = || replica::fence_state(&zone.store.view()).unwrap();
-    let mark = || stored().checkpoint.unwrap().to_string();
+    let stored_checkpoint = || stored().checkpoint.unwrap().to_string();
     flush_checkpoint(&zone.store, &PendingFenceState::default())
         .await
         .unwrap();
-    assert_eq!(mark(), "cluster/1/5");
+    assert_eq!(stored_checkpoint(), "cluster/1/5");
     let pending = pending_at("cluster/1/9");
     flush_checkpoint(&zone.store, &pending).await.unwrap();
-    assert_eq!(mark(), "cluster/1/9");
+    assert_eq!(stored_checkpoint(), "cluster/1/9");
     assert!(pending.borrow().is_none());
     // An operator's approval is not overwritten.
     accept_global(&zone.store).await.unwrap();
     flush_checkpoint(&zone.store, &pending_at("cluster/1/10"))
         .await
         .unwrap();
-    assert_eq!(mark(), "cluster/1/9");
+    assert_eq!(stored_checkpoint(), "cluster/1/9");
     assert!(stored().accepted_once);
     zone.shutdown().await;
 }
@@ -233,7 +238,7 @@ fn conflict(name: &str) -> InvalidResource {
 fn conflict_is_kept_until_resource_is_updated() {
     let previous = BTreeSet::from([conflict("a")]);
     let after = |transaction: &Transaction, new: &[&str]| {
-        conflicts(
+        updated_conflicts(
             &previous,
             transaction,
             new.iter().map(|name| conflict(name)).collect(),

@@ -78,7 +78,7 @@ impl MeshCaCache {
         let cached = self.meshes.remove(mesh);
         let cached = match mesh_ca::parse_backend(mesh, 0, backend) {
             Ok(ca_backend) => load(view, mesh, &ca_backend, cached),
-            Err(violations) => unusable(mesh, violations.to_string(), cached),
+            Err(violations) => invalid_backend_entry(mesh, violations.to_string(), cached),
         };
         Some(self.meshes.entry(mesh.to_owned()).or_insert(cached))
     }
@@ -110,7 +110,7 @@ fn load(view: &View, mesh: &str, ca_backend: &CaBackend, cached: Option<CachedCa
 
 /// Returns the entry for a Mesh with invalid CA settings, which can arrive over KDS or with
 /// `skipValidation`.
-fn unusable(mesh: &str, reason: String, cached: Option<CachedCa>) -> CachedCa {
+fn invalid_backend_entry(mesh: &str, reason: String, cached: Option<CachedCa>) -> CachedCa {
     let already_logged = cached.is_some_and(|cached| cached.error.as_ref() == Some(&reason));
     if !already_logged {
         tracing::warn!(

@@ -20,12 +20,12 @@ pub(crate) const DESCRIPTIONS: &[Description] = &[
 ];
 
 /// Counts an issued certificate.
-pub(super) fn issued() {
+pub(super) fn record_issued() {
     metrics::counter!(ISSUED).increment(1);
 }
 
 /// Counts a failure to issue a certificate.
-pub(super) fn failed() {
+pub(super) fn record_failure() {
     metrics::counter!(FAILED).increment(1);
 }
 

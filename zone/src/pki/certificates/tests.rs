@@ -20,14 +20,14 @@ use crate::health::endpoint_health::EndpointHealthTracker;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-fn base() -> Timestamp {
+fn start_time() -> Timestamp {
     "2026-11-24T20:00:00Z".parse().unwrap()
 }
 
 /// Creates a certificate cache that uses Tokio's clock.
 fn fresh_certificates() -> ProxyCertificates {
     let start = Instant::now();
-    ProxyCertificates::new(move || base() + start.elapsed())
+    ProxyCertificates::new(move || start_time() + start.elapsed())
 }
 
 fn id(mesh: &str, name: &str) -> ProxyId {
@@ -38,12 +38,12 @@ fn id(mesh: &str, name: &str) -> ProxyId {
 }
 
 /// A zone store that tests write resources to.
-struct State {
+struct TestStore {
     store: Store,
     _dir: tempfile::TempDir,
 }
 
-impl State {
+impl TestStore {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(StoreConfig::single("east", dir.path()), None)
@@ -96,7 +96,7 @@ impl State {
              {{rotation: {{expiration: {lifetime}}}}}}}]}}"
         ))
         .await;
-        let pair = mesh_ca::generate(name, 2048, DAY, base()).unwrap();
+        let pair = mesh_ca::generate(name, 2048, DAY, start_time()).unwrap();
         let secret = |part| format!("{name}.ca-builtin-{part}-ca-1");
         self.secret(name, &secret("cert"), &pair.certificate_pem)
             .await;
@@ -118,7 +118,7 @@ impl State {
 
 #[tokio::test]
 async fn certificate_is_cached_until_tags_or_ca_change() {
-    let state = State::new().await;
+    let state = TestStore::new().await;
     state.mesh("demo", "24h").await;
     state.dataplane("demo", "gw", "edge").await;
     let certificates = fresh_certificates();
@@ -149,7 +149,7 @@ async fn certificate_is_cached_until_tags_or_ca_change() {
 
 #[tokio::test]
 async fn invalid_ca_is_reported_and_existing_certificates_are_kept() {
-    let state = State::new().await;
+    let state = TestStore::new().await;
     state.mesh("demo", "24h").await;
     state.dataplane("demo", "gw", "edge").await;
     let certificates = fresh_certificates();
@@ -180,7 +180,7 @@ async fn invalid_ca_is_reported_and_existing_certificates_are_kept() {
 
 #[tokio::test]
 async fn error_names_missing_secret() {
-    let state = State::new().await;
+    let state = TestStore::new().await;
     state
         .write("type: Mesh\nname: m\nmtls: {enabledBackend: c, backends: [{name: c, type: provided, conf: {cert: {secret: a}, key: {secret: b}}}]}")
         .await;
@@ -203,7 +203,7 @@ async fn error_names_missing_secret() {
 
 #[tokio::test]
 async fn renewal_is_due_at_80_percent_of_lifetime_and_retried() {
-    let state = State::new().await;
+    let state = TestStore::new().await;
     state.mesh("demo", "10h").await;
     state.dataplane("demo", "gw", "edge").await;
     let view = state.view();
@@ -235,13 +235,13 @@ async fn renewal_is_due_at_80_percent_of_lifetime_and_retried() {
 /// exists.
 #[tokio::test]
 async fn due_certificate_of_disconnected_proxy_is_dropped() {
-    let state = State::new().await;
+    let state = TestStore::new().await;
     state.mesh("demo", "10h").await;
     state.dataplane("demo", "gw", "edge").await;
     let hours = Arc::new(AtomicU64::new(0));
     let clock = Arc::clone(&hours);
     let certificates = ProxyCertificates::new(move || {
-        base() + Duration::from_secs(3600 * clock.load(Ordering::Relaxed))
+        start_time() + Duration::from_secs(3600 * clock.load(Ordering::Relaxed))
     });
     let issued = certificates.identity(&state.view(), &id("demo", "gw"));
     assert!(issued.is_some());
@@ -275,7 +275,7 @@ async fn due_certificate_of_disconnected_proxy_is_dropped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prepare_issues_certificates_for_existing_proxies() {
-    let state = State::new().await;
+    let state = TestStore::new().await;
     state.mesh("demo", "24h").await;
     let ids: Vec<ProxyId> = (0..9)
         .map(|number| id("demo", &format!("gw-{number}")))

@@ -70,10 +70,10 @@ const FIRST_REQUESTS: &[Shape<Vec<u8>>] = &[
 fn first_message_cost_is_linear() {
     let bounds = Bounds {
         length: 64 * 1024,
-        peak: 256,
-        allocated: 512,
-        error_bytes: 1024,
-        time: true,
+        peak_per_byte: 256,
+        allocated_per_byte: 512,
+        max_error_bytes: 1024,
+        measure_time: true,
     };
     bounds.assert_linear("first messages", FIRST_REQUESTS, |bytes| {
         let message = DeltaDiscoveryRequest::decode(bytes.as_slice()).unwrap();

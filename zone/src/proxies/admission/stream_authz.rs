@@ -38,7 +38,7 @@ impl ProxyAdmission {
         let token_invalidated = wait_until_invalid(proxy.principal().clone(), self.keys.clone());
         Ok(Box::pin(async move {
             tokio::select! {
-                ended = token_invalidated => reauth_status(ended),
+                error = token_invalidated => reauth_status(error),
                 reason = authorization.ended() => Status::unauthenticated(reason.to_string()),
             }
         }))
@@ -53,7 +53,7 @@ impl ProxyAdmission {
     ) -> Result<(), Status> {
         let released = self.snapshots.wait_for_name(proxy.id(), instance);
         tokio::select! {
-            ended = wait_until_invalid(proxy.principal().clone(), self.keys.clone()) => return Err(reauth_status(ended)),
+            error = wait_until_invalid(proxy.principal().clone(), self.keys.clone()) => return Err(reauth_status(error)),
             _ = tokio::time::timeout(self.name_release_timeout, released) => {}
         }
         let conflict = self.snapshots.conflict(proxy.id(), instance);

@@ -29,13 +29,13 @@ struct Call {
     first: FirstRequest,
 }
 
-fn call(name: &str, token: Option<&str>, brought: Option<&str>) -> Call {
+fn call(name: &str, token: Option<&str>, submitted: Option<&str>) -> Call {
     let mut head = Request::new(());
     if let Some(token) = token {
         let token = token.parse().unwrap();
         head.headers_mut().insert("authorization", token);
     }
-    let metadata = brought.map(|text| {
+    let metadata = submitted.map(|text| {
         let text = Kind::StringValue(text.to_owned());
         let value = Value { kind: Some(text) };
         Struct {
@@ -200,7 +200,7 @@ async fn replacing_dataplane_requires_token_for_stored_one() {
 fn stop_gracefully(zone: &TestZone, stream: ProxyStream) {
     let reporter = zone
         .admission
-        .reports
+        .status_table
         .open(stream.key.clone(), String::new());
     reporter.set_disconnect_reason(DisconnectReason::Stopped);
     drop((reporter, stream));

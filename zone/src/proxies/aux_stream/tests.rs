@@ -11,7 +11,7 @@ use tonic_prost::ProstDecoder;
 use torii_ads::{Admission, FirstRequest, ProxyStream};
 use torii_api::authn::authn_layer::Authenticator;
 use torii_auth::TokenFamily;
-use torii_proto::envoy::config::core::v3::address::Address as Place;
+use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::core::v3::{Address, Node, SocketAddress};
 use torii_proto::envoy::config::endpoint::v3::{
@@ -84,7 +84,7 @@ fn successful_report() -> LoadStatsRequest {
     };
     let endpoint = UpstreamEndpointStats {
         address: Some(Address {
-            address: Some(Place::SocketAddress(address)),
+            address: Some(AddressKind::SocketAddress(address)),
         }),
         total_issued_requests: 5,
         total_successful_requests: 5,

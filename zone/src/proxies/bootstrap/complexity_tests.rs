@@ -47,10 +47,10 @@ const BODIES: &[Shape<String>] = &[
 const BOUNDS: Bounds = Bounds {
     // A quarter of the maximum body size.
     length: 64 * 1024,
-    peak: 256,
-    allocated: 1024,
-    error_bytes: 1024,
-    time: true,
+    peak_per_byte: 256,
+    allocated_per_byte: 1024,
+    max_error_bytes: 1024,
+    measure_time: true,
 };
 
 #[test]
@@ -64,8 +64,8 @@ fn bootstrap_request_cost_is_linear() {
 #[test]
 fn preauth_parsing_retains_little_memory() {
     let bounds = Bounds {
-        peak: 4,
-        allocated: 8,
+        peak_per_byte: 4,
+        allocated_per_byte: 8,
         ..BOUNDS
     };
     bounds.assert_linear("callers", BODIES, |text| {

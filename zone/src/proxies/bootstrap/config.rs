@@ -52,7 +52,7 @@ const MIN_ALLOW_PATHS_VERSION: (u32, u32) = (1, 38);
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 
 /// Builds the bootstrap configuration (control-plane-api §11.5, gateway-xds §0.5).
-pub(crate) fn document(request: &BootstrapRequest, settings: &Settings<'_>) -> Value {
+pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_>) -> Value {
     // Zone proxies belong to no mesh, regardless of the request.
     let mesh = match settings.proxy_type {
         BootstrapProxyType::Ingress | BootstrapProxyType::Egress => "",
@@ -62,9 +62,9 @@ pub(crate) fn document(request: &BootstrapRequest, settings: &Settings<'_>) -> V
         "node": {
             "id": format!("{mesh}.{}", request.name),
             "cluster": settings.service,
-            "metadata": metadata(request, settings),
+            "metadata": node_metadata(request, settings),
         },
-        "layeredRuntime": { "layers": layers(settings.proxy_type) },
+        "layeredRuntime": { "layers": runtime_layers(settings.proxy_type) },
         "dynamicResources": {
             "adsConfig": {
                 "apiType": if request.supports_delta() { "DELTA_GRPC" } else { "GRPC" },
@@ -161,7 +161,7 @@ fn ads_service(token: &str) -> Value {
     service
 }
 
-fn layers(proxy_type: BootstrapProxyType) -> Value {
+fn runtime_layers(proxy_type: BootstrapProxyType) -> Value {
     let mut layers = vec![json!({
         "name": "kuma",
         "staticLayer": {
@@ -314,8 +314,9 @@ fn overload_manager(max_heap_size_bytes: u64) -> Value {
     manager
 }
 
-/// Node metadata (control-plane-api §11.6): dots are parts of flat keys, ports are strings.
-fn metadata(request: &BootstrapRequest, settings: &Settings<'_>) -> Value {
+/// Builds the node metadata (control-plane-api §11.6). Keys with dots are flat keys, not nested
+/// objects, and ports are strings.
+fn node_metadata(request: &BootstrapRequest, settings: &Settings<'_>) -> Value {
     let mut metadata = Map::new();
     let mut put = |key: &str, value: Value| metadata.insert(key.to_owned(), value);
     if settings.admin_port != 0 {

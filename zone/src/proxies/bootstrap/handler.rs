@@ -26,7 +26,7 @@ use torii_runtime::{
     BodyReadError, PeerInfo, PreauthBodyReader, RejectionLog, blocking_pool, clock,
 };
 
-use super::config::{BootstrapProxyType, Settings, document};
+use super::config::{BootstrapProxyType, Settings, build_bootstrap};
 use super::request::{BootstrapCaller, BootstrapRequest, proxy_id};
 use crate::proxies::admission::{ProxyAdmission, parse_resource};
 use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subject};
@@ -186,7 +186,7 @@ impl Bootstrap {
         token: &ProxyToken,
     ) -> Result<Response, BootstrapRejection> {
         let request = BootstrapRequest::parse(body).map_err(|_| BootstrapRejection::Malformed)?;
-        let host = self.host(&head.uri, &head.headers)?;
+        let host = self.validated_host(&head.uri, &head.headers)?;
         check_ca(&request.ca_cert)?;
         let proxy = self.resolve_proxy(&request, token)?;
         let accept = head.headers.get(ACCEPT);
@@ -216,7 +216,7 @@ impl Bootstrap {
             trusted_ca_base64: &STANDARD.encode(ca),
         };
         // JSON is valid YAML. Using it avoids a second encoder and keeps the output deterministic.
-        let text = document(request, &settings).to_string();
+        let text = build_bootstrap(request, &settings).to_string();
         if accepts_json {
             let response = json!({
                 "bootstrap": STANDARD.encode(&text),
@@ -236,7 +236,7 @@ impl Bootstrap {
 
     /// Returns the host by which the proxy reached the zone, without the port. It must match a SAN
     /// of the zone's certificate, or Envoy would later reject the connection.
-    fn host(&self, uri: &Uri, headers: &HeaderMap) -> Result<String, BootstrapRejection> {
+    fn validated_host(&self, uri: &Uri, headers: &HeaderMap) -> Result<String, BootstrapRejection> {
         // HTTP/2 carries the host in the URI.
         let host = match headers.get(HOST) {
             Some(host) => host.to_str().unwrap_or_default(),
@@ -399,7 +399,7 @@ impl From<ZoneEgress> for ProxyProperties {
 }
 
 fn admin_port(admin: Option<&EnvoyAdmin>) -> u32 {
-    admin.map_or(DataplaneKind::ADMIN_PORT, |admin| admin.port)
+    admin.map_or(DataplaneKind::DEFAULT_ADMIN_PORT, |admin| admin.port)
 }
 
 #[cfg(test)]

@@ -26,13 +26,13 @@ fn reader_gets_full_list_then_deltas() {
     }
     let first = inventory.since(0);
     assert!(first.full && first.reports.len() == 3);
-    assert_eq!(inventory.since(first.counter).reports, []);
+    assert_eq!(inventory.since(first.cursor).reports, []);
 
     inventory.put(id("a"), report(&id("a"), true, false), 2);
     inventory.put(id("b"), report(&id("b"), true, true), 2);
     inventory.put(id("c"), None, 2);
     inventory.put(id("never"), None, 2);
-    let delta = inventory.since(first.counter);
+    let delta = inventory.since(first.cursor);
     assert!(!delta.full);
     assert_eq!(names(&delta.reports), ["default/a"]);
     assert_eq!(delta.removed, [id("c")]);
@@ -46,7 +46,11 @@ fn reader_gets_full_list_then_deltas() {
 fn proxies_are_counted_by_state() {
     let mut inventory = InventoryState::default();
     let count = |inventory: &InventoryState, state| {
-        inventory.states.get(&state).copied().unwrap_or_default()
+        inventory
+            .state_counts
+            .get(&state)
+            .copied()
+            .unwrap_or_default()
     };
     inventory.put(id("a"), report(&id("a"), true, false), 1);
     inventory.put(id("b"), report(&id("b"), true, false), 1);
@@ -78,7 +82,7 @@ fn disconnect_time_is_kept_across_updates() {
 fn lagging_reader_gets_full_list() {
     let mut inventory = InventoryState::default();
     inventory.put(id("a"), report(&id("a"), true, false), 1);
-    let first = inventory.since(0).counter;
+    let first = inventory.since(0).cursor;
     for number in 0..=MAX_TOMBSTONES {
         let removed = id(&format!("gone-{number}"));
         inventory.put(removed.clone(), report(&removed, true, false), 1);
@@ -87,6 +91,6 @@ fn lagging_reader_gets_full_list() {
     let delta = inventory.since(first);
     assert!(delta.full);
     assert_eq!(names(&delta.reports), ["default/a"]);
-    assert!(!inventory.since(delta.counter).full);
+    assert!(!inventory.since(delta.cursor).full);
     assert_eq!(inventory.entries.len(), inventory.by_change.len());
 }

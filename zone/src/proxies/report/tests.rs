@@ -77,11 +77,11 @@ fn disconnected_proxy_is_reported_with_reason() {
             Some(disconnected(Some(DisconnectReason::Rejected(
                 "its token expired".to_owned(),
             )))),
-            "it is refused: its token expired",
+            "connection rejected: its token expired",
         ),
         (
             Some(disconnected(Some(DisconnectReason::Stopped))),
-            "its Envoy was stopped",
+            "Envoy was stopped",
         ),
     ];
     for (status, reason) in rows {

@@ -117,15 +117,15 @@ fn vip_cidr_conflicts_with_host_addresses_and_routes() {
     for free in ["240.0.0.0/4", "198.18.0.0/15", "172.16.0.0/12"] {
         assert_eq!(conflict(free), "", "{free}");
     }
-    for (taken, expected) in [
+    for (conflicting, expected) in [
         ("10.9.0.0/16", "local address 10.9.0.1"),
         ("10.8.0.0/16", "network 10.0.0.0/8 (eth0)"),
         ("192.168.0.0/16", "network 192.168.7.0/24 (eth1)"),
     ] {
         assert!(
-            conflict(taken).ends_with(expected),
-            "{taken}: {}",
-            conflict(taken)
+            conflict(conflicting).ends_with(expected),
+            "{conflicting}: {}",
+            conflict(conflicting)
         );
     }
 }
@@ -163,9 +163,9 @@ fn warns_about_nameservers_after_forwarder() {
         "{message}"
     );
     // No warning with the recommended flags, or with DNS redirection disabled.
-    for questions in [DnsRedirect::All, DnsRedirect::None] {
+    for dns_redirect in [DnsRedirect::All, DnsRedirect::None] {
         let mut other = test_config();
-        other.dns_redirect = questions;
+        other.dns_redirect = dns_redirect;
         other.exclusions.users.push("udp:53:101".parse().unwrap());
         assert_eq!(check(&other, &forwarding), []);
     }

@@ -141,8 +141,8 @@ fn send_heartbeat() -> (RulesPresence, RulesPresence) {
 
 /// Returns whether connections to the IPv6 VIP are redirected.
 fn is_ipv6_vip_redirected() -> bool {
-    let name = VIPS[1].parse::<SocketAddrV6>().unwrap();
-    Heartbeat::new().unwrap().is_redirected(*name.ip())
+    let vip = VIPS[1].parse::<SocketAddrV6>().unwrap();
+    Heartbeat::new().unwrap().is_redirected(*vip.ip())
 }
 
 #[test]
@@ -244,8 +244,8 @@ fn outbound_port_exclusion_does_not_apply_to_vips() {
         install(&test_config()).unwrap();
         let _proxy = FakeSidecar::start();
         assert_eq!(connect_as_app(&format!("{REMOTE_IP}:81")), "world");
-        for name in ["240.0.0.2:81", "[fd00:240::2]:81"] {
-            assert_eq!(connect_as_app(name), "proxy", "{name}");
+        for vip in ["240.0.0.2:81", "[fd00:240::2]:81"] {
+            assert_eq!(connect_as_app(vip), "proxy", "{vip}");
         }
     });
 }
@@ -280,15 +280,15 @@ fn fail_open_redirects_only_while_sidecar_is_alive() {
         let before = list_ruleset();
         install(&test_config()).unwrap();
         let (remote, remote_v6) = (format!("{REMOTE_IP}:80"), format!("[{REMOTE_IPV6}]:80"));
-        let (server, server_6) = (format!("{REMOTE_IP}:53"), format!("[{REMOTE_IPV6}]:53"));
+        let (server, server_v6) = (format!("{REMOTE_IP}:53"), format!("[{REMOTE_IPV6}]:53"));
 
         // Without a sidecar, the host keeps its connectivity and connections to VIPs fail
         // immediately.
         assert_eq!(connect_as_app(&remote), "world");
         assert_eq!(udp_request(APPLICATION, &server), "world");
-        for name in VIPS {
+        for vip in VIPS {
             let started = Instant::now();
-            assert_eq!(connect_as_app(name), "refused", "{name}");
+            assert_eq!(connect_as_app(vip), "refused", "{vip}");
             assert!(started.elapsed() < Duration::from_secs(1));
         }
 
@@ -308,7 +308,7 @@ fn fail_open_redirects_only_while_sidecar_is_alive() {
         assert_eq!(connect_as_app(&remote), "world");
         let proxy = FakeSidecar::start();
 
-        for address in [&remote, &remote_v6, &server, &server_6] {
+        for address in [&remote, &remote_v6, &server, &server_v6] {
             assert_eq!(connect_as_app(address), "proxy", "{address}");
             let address = address.clone();
             assert_eq!(as_user(PROXY, move || tcp_request(&address)), "world");
@@ -316,7 +316,7 @@ fn fail_open_redirects_only_while_sidecar_is_alive() {
         for name in VIPS {
             assert_eq!(connect_as_app(name), "proxy", "{name}");
         }
-        for server in [&server, &server_6] {
+        for server in [&server, &server_v6] {
             assert_eq!(udp_request(APPLICATION, server), "proxy", "{server}");
             assert_eq!(udp_request(PROXY, server), "world", "{server}");
         }
@@ -324,13 +324,13 @@ fn fail_open_redirects_only_while_sidecar_is_alive() {
         assert_eq!(as_user(1001, move || tcp_request(&remote)), "world");
 
         // The sidecar can detect which addresses the rules treat as VIPs.
-        for (name, is_vip) in [("240.0.0.5", true), ("198.18.0.5", false)] {
+        for (vip, is_vip) in [("240.0.0.5", true), ("198.18.0.5", false)] {
             let is_covered = as_user(PROXY, move || {
                 Heartbeat::new()
                     .unwrap()
-                    .is_vip_covered(name.parse().unwrap())
+                    .is_vip_covered(vip.parse().unwrap())
             });
-            assert_eq!(is_covered, is_vip, "{name}");
+            assert_eq!(is_covered, is_vip, "{vip}");
         }
         assert!(as_user(PROXY, is_ipv6_vip_redirected), "IPv6 is redirected");
         drop(proxy);

@@ -5,7 +5,9 @@ use std::error::Error;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use super::{CHANGE_TIMEOUT, Fixture, POLL_INTERVAL, set_paused, shelf, wait_for_response};
+use super::{
+    CHANGE_TIMEOUT, Fixture, POLL_INTERVAL, set_paused, shelf_dataplane, wait_for_response,
+};
 use torii_bench::results::{Results, millis, quantile};
 use torii_testing::proc_stats::cpu_seconds;
 
@@ -58,8 +60,8 @@ impl Fixture {
         let gateway = self.playground.gateway("east")?.id().await;
         let gateway = TimedSpan::LastHop(gateway.ok_or("gateway is not running")?);
         let client = TimedSpan::LastHop(self.client.0.id());
-        let (envoys, mut envoy_cpu) = (self.envoys().await?, 0.0);
-        let seconds = || {
+        let (envoys, mut envoy_cpu) = (self.envoy_pids().await?, 0.0);
+        let envoy_cpu_seconds = || {
             envoys
                 .iter()
                 .copied()
@@ -74,12 +76,12 @@ impl Fixture {
             mut renamed,
         ] = <[Vec<f64>; 5]>::default();
         for change in 1..=changes {
-            let before = seconds()?;
+            let before = envoy_cpu_seconds()?;
             names.push(
                 self.time_new_hostname(TimedSpan::EndToEnd, 0, Some(change))
                     .await?,
             );
-            envoy_cpu += seconds()? - before;
+            envoy_cpu += envoy_cpu_seconds()? - before;
             self.remove_second_service().await?;
             routes.push(self.time_route_change(TimedSpan::EndToEnd, change).await?);
 
@@ -124,9 +126,9 @@ impl Fixture {
     }
 
     /// Returns the PIDs of the Envoys on the request path.
-    async fn envoys(&self) -> Result<Vec<u32>, Box<dyn Error>> {
+    async fn envoy_pids(&self) -> Result<Vec<u32>, Box<dyn Error>> {
         let mut envoys = Vec::new();
-        for proxy in self.proxies().await {
+        for proxy in self.proxy_pids().await {
             let mut children = Command::new("pgrep");
             let children = children.args(["--parent", &proxy.to_string()]).output()?;
             envoys.push(String::from_utf8(children.stdout)?.trim().parse()?);
@@ -144,7 +146,7 @@ impl Fixture {
         second: Option<usize>,
     ) -> Result<f64, Box<dyn Error>> {
         let client = self.playground.zone_client("west")?;
-        let document = shelf(self.west, first, second);
+        let document = shelf_dataplane(self.west_address, first, second);
         let write = async {
             client.apply(document, |n, _| n.to_string()).await?;
             Ok(())
@@ -158,7 +160,7 @@ impl Fixture {
     async fn remove_second_service(&self) -> Result<(), Box<dyn Error>> {
         tokio::time::sleep(SETTLE_TIME).await;
         let client = self.playground.zone_client("west")?;
-        let document = shelf(self.west, 0, None);
+        let document = shelf_dataplane(self.west_address, 0, None);
         client.apply(document, |n, _| n.to_string()).await?;
         Ok(())
     }

@@ -74,7 +74,7 @@ impl Clients {
             stop: AtomicBool::new(false),
         });
         let mut tasks = JoinSet::new();
-        tasks.spawn(write(Arc::clone(&shared)));
+        tasks.spawn(write_changes(Arc::clone(&shared)));
         for number in 0..shared.gateways.len() {
             tasks.spawn(probe_gateway(Arc::clone(&shared), number));
         }
@@ -131,8 +131,9 @@ impl Clients {
             let served: Vec<u64> = (0..self.shared.gateways.len())
                 .map(|zone| self.latest(zone))
                 .collect();
-            let all = served.iter().all(|served| *served == last);
-            all.then_some(())
+            let converged = served.iter().all(|served| *served == last);
+            converged
+                .then_some(())
                 .ok_or_else(|| format!("last change is {last}, gateways serve {served:?}"))
         })
         .await
@@ -164,14 +165,14 @@ impl Clients {
 
 /// Writes changes sequentially. Each write is conditional on the previous version, so a write with
 /// an unknown outcome cannot overwrite a later one.
-async fn write(shared: Arc<Shared>) {
+async fn write_changes(shared: Arc<Shared>) {
     let mut node = 0;
     while !shared.stop.load(Ordering::Relaxed) {
         tokio::time::sleep(INTERVALS[0]).await;
         if !shared.writing.load(Ordering::Relaxed) {
             continue;
         }
-        node = (node + 1) % shared.rest.nodes();
+        node = (node + 1) % shared.rest.node_count();
         let Ok((number, etag)) = read_latest(&shared.rest, node).await else {
             continue;
         };

@@ -21,11 +21,11 @@ pub(super) enum Fault {
     /// Kills a gateway, including its Envoy.
     KillGateway,
     /// Affects the links between one global node and its peers.
-    Peers(Network),
+    Peer(Network),
     /// Affects the links between a zone and the global control plane.
-    Global(Network),
+    ZoneToGlobal(Network),
     /// Affects the link between a gateway and its zone.
-    Zone(Network),
+    GatewayToZone(Network),
     /// Lets a zone reach only a global node that has been partitioned from its peers for a while.
     LaggingReplica,
 }
@@ -35,21 +35,21 @@ pub(super) const FAULTS: [Fault; 19] = [
     Fault::KillNode,
     Fault::KillZone,
     Fault::KillGateway,
-    Fault::Peers(Network::Cut),
-    Fault::Peers(Network::Reset),
-    Fault::Peers(Network::Slow(20_000)),
-    Fault::Peers(Network::Stall),
-    Fault::Global(Network::Cut),
-    Fault::Global(Network::Reset),
-    Fault::Global(Network::Slow(20_000)),
-    Fault::Global(Network::Stall),
-    Fault::Global(Network::CutAfter(10_000)),
-    Fault::Zone(Network::Cut),
-    Fault::Zone(Network::Reset),
-    Fault::Zone(Network::Slow(20_000)),
-    Fault::Zone(Network::Stall),
-    Fault::Zone(Network::CutAfter(10_000)),
-    Fault::Zone(Network::Delay(Duration::from_millis(50))),
+    Fault::Peer(Network::Cut),
+    Fault::Peer(Network::Reset),
+    Fault::Peer(Network::Slow(20_000)),
+    Fault::Peer(Network::Stall),
+    Fault::ZoneToGlobal(Network::Cut),
+    Fault::ZoneToGlobal(Network::Reset),
+    Fault::ZoneToGlobal(Network::Slow(20_000)),
+    Fault::ZoneToGlobal(Network::Stall),
+    Fault::ZoneToGlobal(Network::CutAfter(10_000)),
+    Fault::GatewayToZone(Network::Cut),
+    Fault::GatewayToZone(Network::Reset),
+    Fault::GatewayToZone(Network::Slow(20_000)),
+    Fault::GatewayToZone(Network::Stall),
+    Fault::GatewayToZone(Network::CutAfter(10_000)),
+    Fault::GatewayToZone(Network::Delay(Duration::from_millis(50))),
     Fault::LaggingReplica,
 ];
 
@@ -84,19 +84,19 @@ impl Nemesis<'_> {
             server.kill9().await;
         }
         match fault {
-            Fault::Peers(network) => self.links.set(network, peer_links(node)),
-            Fault::Global(network) => self.links.set(
+            Fault::Peer(network) => self.links.set(network, peer_links(node)),
+            Fault::ZoneToGlobal(network) => self.links.set(
                 network,
-                |link| matches!(link, Link::Zone { zone: link_zone, .. } if link_zone == zone),
+                |link| matches!(link, Link::ZoneToGlobal { zone: link_zone, .. } if link_zone == zone),
             ),
-            Fault::Zone(network) => self
+            Fault::GatewayToZone(network) => self
                 .links
-                .set(network, |link| link == Link::Gateway { zone }),
+                .set(network, |link| link == Link::GatewayToZone { zone }),
             _ => {}
         }
         self.clients.wait_for_progress().await;
         if matches!(fault, Fault::LaggingReplica) {
-            self.lagging_replica(node, zone).await;
+            self.serve_from_lagging_replica(node, zone).await;
         }
         if let Some(server) = killed {
             server.start().await.unwrap();
@@ -111,34 +111,34 @@ impl Nemesis<'_> {
 
     /// Partitions `node` while the zone syncs from another node, then lets the zone reach only
     /// `node`.
-    async fn lagging_replica(&self, node: usize, zone: usize) {
-        let to_node = Link::Zone { zone, node };
+    async fn serve_from_lagging_replica(&self, node: usize, zone: usize) {
+        let to_node = Link::ZoneToGlobal { zone, node };
         self.links.set(Network::Cut, |link| link == to_node);
         self.clients
             .wait_until_served(self.clients.committed())
             .await;
         self.links.set(Network::Cut, peer_links(node));
         // The node's state is now older than what the gateway is about to serve.
-        let old = self.clients.committed() + 1;
+        let lagging_change = self.clients.committed() + 1;
         wait_until("the zone syncs from another node", DEADLINE, || async {
             let latest = self.clients.latest(zone);
-            (latest > old + 2)
+            (latest > lagging_change + 2)
                 .then_some(())
                 .ok_or_else(|| latest.to_string())
         })
         .await
         .unwrap();
-        let to_others = |link| matches!(link, Link::Zone { zone: link_zone, node: to } if link_zone == zone && to != node);
+        let to_others = |link| matches!(link, Link::ZoneToGlobal { zone: link_zone, node: to } if link_zone == zone && to != node);
         self.links.set(Network::Cut, to_others);
         self.links.set(Network::None, |link| link == to_node);
-        let expected_opens = self.links.opened(to_node) + 2;
+        let expected_opens = self.links.connection_count(to_node) + 2;
         wait_until(
             "the zone connects to the lagging node",
             DEADLINE,
             || async {
-                let seen = self.clients.violation().is_some()
-                    || self.links.opened(to_node) >= expected_opens;
-                seen.then_some(()).ok_or_else(String::new)
+                let done = self.clients.violation().is_some()
+                    || self.links.connection_count(to_node) >= expected_opens;
+                done.then_some(()).ok_or_else(String::new)
             },
         )
         .await

@@ -48,9 +48,9 @@ struct Shared {
 /// A client and its cached state.
 struct Client {
     shared: Arc<Shared>,
-    random: SmallRng,
+    rng: SmallRng,
     number: usize,
-    written: usize,
+    value_counter: usize,
     /// Last seen value and ETag of each key.
     cache: BTreeMap<String, (String, String)>,
     /// Per node, its incarnation and the highest revision that it returned in that incarnation.
@@ -60,7 +60,9 @@ struct Client {
 impl Clients {
     pub(super) fn start(rest: Rest, round: usize, seed: usize) -> Self {
         let shared = Arc::new(Shared {
-            incarnations: (0..rest.nodes()).map(|_| AtomicUsize::new(0)).collect(),
+            incarnations: (0..rest.node_count())
+                .map(|_| AtomicUsize::new(0))
+                .collect(),
             rest,
             round,
             recorder: Recorder::default(),
@@ -75,9 +77,9 @@ impl Clients {
         for number in 0..CLIENTS {
             let client = Client {
                 shared: Arc::clone(&shared),
-                random: SmallRng::seed_from_u64((seed ^ number) as u64),
+                rng: SmallRng::seed_from_u64((seed ^ number) as u64),
                 number,
-                written: 0,
+                value_counter: 0,
                 cache: BTreeMap::new(),
                 revisions: BTreeMap::new(),
             };
@@ -114,7 +116,9 @@ impl Clients {
     /// linearizable read.
     pub(super) async fn assert_deposed(&self, node: usize) {
         let shared = &*self.shared;
-        shared.probe_write((node + 1) % shared.rest.nodes()).await;
+        shared
+            .probe_write((node + 1) % shared.rest.node_count())
+            .await;
         let (outcome, response) = shared
             .execute(node, &shared.probe_key(), ClientOp::Read, "")
             .await;
@@ -133,11 +137,11 @@ impl Clients {
             result.unwrap();
         }
         let shared = &*self.shared;
-        for node in 0..shared.rest.nodes() {
+        for node in 0..shared.rest.node_count() {
             shared.probe_write(node).await;
         }
         let mut states = Vec::new();
-        for node in 0..shared.rest.nodes() {
+        for node in 0..shared.rest.node_count() {
             states.push(shared.read_all(node).await);
         }
         for state in &states {
@@ -237,7 +241,7 @@ impl Shared {
         let response = match reply {
             Reply::Response(response) => response,
             Reply::NotSent => return ClientResult::NoEffect,
-            Reply::Lost => return ClientResult::Unknown,
+            Reply::NoResponse => return ClientResult::Unknown,
         };
         match (response.status, action) {
             (200, ClientOp::Read) => ClientResult::Value(route_value(&response.body)),
@@ -324,7 +328,7 @@ impl Shared {
                 return Err("list request failed".to_owned());
             };
             let items = body["items"].as_array().cloned().unwrap_or_default();
-            let state: BTreeMap<String, String> = items.iter().filter_map(entry).collect();
+            let state: BTreeMap<String, String> = items.iter().filter_map(name_and_value).collect();
             let outcome = keys
                 .iter()
                 .map(|key| ClientResult::Value(state.get(key).cloned()));
@@ -336,20 +340,20 @@ impl Shared {
     }
 }
 
-fn entry(route: &Value) -> Option<(String, String)> {
+fn name_and_value(route: &Value) -> Option<(String, String)> {
     Some((route["name"].as_str()?.to_owned(), route_value(route)?))
 }
 
 impl Client {
     async fn run(mut self) {
         while !self.shared.stop.load(Ordering::Relaxed) {
-            let node = self.random.random_range(0..self.shared.rest.nodes());
-            let key = self.shared.key(self.random.random_range(0..KEYS));
-            let action = match self.random.random_range(0..10) {
-                0..=2 => ClientOp::Put(self.value()),
+            let node = self.rng.random_range(0..self.shared.rest.node_count());
+            let key = self.shared.key(self.rng.random_range(0..KEYS));
+            let action = match self.rng.random_range(0..10) {
+                0..=2 => ClientOp::Put(self.next_value()),
                 3..=5 => ClientOp::Swap {
                     expected: self.cache.get(&key).map(|(value, _)| value.clone()),
-                    value: self.value(),
+                    value: self.next_value(),
                 },
                 6 => ClientOp::Delete,
                 7..=8 => ClientOp::Read,
@@ -362,9 +366,9 @@ impl Client {
         }
     }
 
-    fn value(&mut self) -> String {
-        self.written += 1;
-        format!("v{}-{}", self.number, self.written)
+    fn next_value(&mut self) -> String {
+        self.value_counter += 1;
+        format!("v{}-{}", self.number, self.value_counter)
     }
 
     async fn execute(&mut self, node: usize, key: String, action: ClientOp) {

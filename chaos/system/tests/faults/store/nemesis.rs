@@ -13,9 +13,10 @@ use crate::disk::SmallDisk;
 use crate::links::{Link, Links};
 use crate::run::Run;
 
-/// Number of log entries between snapshots. `SETTINGS` configures the nodes with the same value.
+/// Number of log entries between snapshots. `FAILPOINT_SETTINGS` configures the nodes with the same
+/// value.
 const SNAPSHOT_EVERY: usize = 50;
-pub(super) const SETTINGS: &str = "snapshot-every=return(50)";
+pub(super) const FAILPOINT_SETTINGS: &str = "snapshot-every=return(50)";
 /// Number of writes that show that the cluster makes progress.
 const PROGRESS_WRITES: usize = 8;
 
@@ -91,8 +92,9 @@ impl Nemesis<'_> {
                 self.clients.wait_for_writes(PROGRESS_WRITES).await;
                 let leader = self.playground.leader().await.unwrap();
                 self.start(node).await;
-                self.playground.global_ready(node).await.unwrap();
-                self.network(Network::Cut, |from, _| from == leader).await;
+                self.playground.wait_global_ready(node).await.unwrap();
+                self.inject_network_fault(Network::Cut, |from, _| from == leader)
+                    .await;
             }
             Fault::Freeze => {
                 server.freeze(true).await;
@@ -101,14 +103,17 @@ impl Nemesis<'_> {
             }
             Fault::Bidirectional(network) => {
                 let involves_node = |from, to| from == node || to == node;
-                self.network(network, involves_node).await;
+                self.inject_network_fault(network, involves_node).await;
             }
-            Fault::Outbound(network) => self.network(network, |from, _| from == node).await,
-            Fault::Inbound(network) => self.network(network, |_, to| to == node).await,
-            Fault::FullDisk => self.full_disk(node).await,
+            Fault::Outbound(network) => {
+                self.inject_network_fault(network, |from, _| from == node)
+                    .await
+            }
+            Fault::Inbound(network) => self.inject_network_fault(network, |_, to| to == node).await,
+            Fault::FullDisk => self.inject_full_disk(node).await,
         }
         self.start(node).await;
-        self.playground.global_ready(node).await.unwrap();
+        self.playground.wait_global_ready(node).await.unwrap();
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
     }
 
@@ -132,25 +137,26 @@ impl Nemesis<'_> {
             // The node receives a snapshot only if its peers have purged the entries that it needs.
             self.clients.wait_for_writes(4 * SNAPSHOT_EVERY).await;
         }
-        let settings = format!("{SETTINGS};{failpoint}={passes}*off->return");
+        let settings = format!("{FAILPOINT_SETTINGS};{failpoint}={passes}*off->return");
         self.links.set_failpoints(self.playground, node, &settings);
         self.start(node).await;
         let exit = wait_for_exit(server, failpoint).await;
         assert!(exit.contains("signal: 9"), "{exit}");
-        self.links.set_failpoints(self.playground, node, SETTINGS);
+        self.links
+            .set_failpoints(self.playground, node, FAILPOINT_SETTINGS);
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
     }
 
-    async fn network(&self, fault: Network, chosen: impl Fn(usize, usize) -> bool) {
+    async fn inject_network_fault(&self, fault: Network, predicate: impl Fn(usize, usize) -> bool) {
         self.links.set(fault, |link| match link {
-            Link::Peer { from, to } => chosen(from, to),
+            Link::Peer { from, to } => predicate(from, to),
             _ => false,
         });
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
         self.links.heal();
     }
 
-    async fn full_disk(&self, node: usize) {
+    async fn inject_full_disk(&self, node: usize) {
         let server = &self.playground.globals()[node];
         let data_dir = self.playground.layout().data_dir(server.name());
         server.stop().await;
@@ -160,7 +166,7 @@ impl Nemesis<'_> {
         };
         server.set_flag("--data-dir", &disk.path().display().to_string());
         self.start(node).await;
-        self.playground.global_ready(node).await.unwrap();
+        self.playground.wait_global_ready(node).await.unwrap();
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
         disk.fill();
         let metrics = format!(
@@ -183,7 +189,7 @@ impl Nemesis<'_> {
         server.check().await.unwrap();
         disk.free();
         self.start(node).await;
-        self.playground.global_ready(node).await.unwrap();
+        self.playground.wait_global_ready(node).await.unwrap();
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
         server.stop().await;
         disk.copy_back(&data_dir);

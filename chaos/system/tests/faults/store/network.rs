@@ -25,29 +25,29 @@ impl Network {
         // Remove leftovers of a killed process that had the same PID.
         network.remove();
         // The bridge has its own namespace, so that the host's firewall rules do not apply to it.
-        let hub = network.name("hub");
-        ip(&format!("netns add {hub}"))?;
-        ip(&format!("-n {hub} link add hub up type bridge"))?;
+        let bridge = network.name("hub");
+        ip(&format!("netns add {bridge}"))?;
+        ip(&format!("-n {bridge} link add hub up type bridge"))?;
         let interface = network.host_interface();
         ip(&format!(
-            "link add {interface} type veth peer name out netns {hub}"
+            "link add {interface} type veth peer name out netns {bridge}"
         ))?;
         ip(&format!(
             "address add {}/28 dev {interface}",
             network.address(1)
         ))?;
         ip(&format!("link set {interface} up"))?;
-        ip(&format!("-n {hub} link set out up master hub"))?;
+        ip(&format!("-n {bridge} link set out up master hub"))?;
         for node in 0..nodes {
             let (namespace, address) = (network.namespace(node), network.node_address(node));
             ip(&format!("netns add {namespace}"))?;
             ip(&format!(
-                "-n {hub} link add n{node} up master hub type veth peer name eth0 netns {namespace}"
+                "-n {bridge} link add n{node} up master hub type veth peer name eth0 netns {namespace}"
             ))?;
             ip(&format!("-n {namespace} address add {address}/28 dev eth0"))?;
             ip(&format!("-n {namespace} link set eth0 up"))?;
             ip(&format!("-n {namespace} link set lo up"))?;
-            network.rule(node, "--list-rules")?;
+            network.iptables(node, "--list-rules")?;
         }
         Ok(network)
     }
@@ -67,13 +67,13 @@ impl Network {
             "--append INPUT --source {} --jump DROP",
             self.node_address(from)
         );
-        self.rule(to, &rule).unwrap();
+        self.iptables(to, &rule).unwrap();
     }
 
     /// Removes all drop rules.
     pub(super) fn heal(&self) {
         for node in 0..self.nodes {
-            self.rule(node, "--flush").unwrap();
+            self.iptables(node, "--flush").unwrap();
         }
     }
 
@@ -86,7 +86,7 @@ impl Network {
         let _ = ip(&format!("netns delete {}", self.name("hub")));
     }
 
-    fn rule(&self, node: usize, rule: &str) -> Result<(), String> {
+    fn iptables(&self, node: usize, rule: &str) -> Result<(), String> {
         let namespace = self.namespace(node);
         ip(&format!("netns exec {namespace} iptables --wait {rule}"))
     }
@@ -101,8 +101,8 @@ impl Network {
         format!("torii{}", self.id)
     }
 
-    fn address(&self, last: u32) -> Ipv4Addr {
-        Ipv4Addr::from(u32::from(TEST_RANGE) + self.id % NETWORKS * 16 + last)
+    fn address(&self, offset: u32) -> Ipv4Addr {
+        Ipv4Addr::from(u32::from(TEST_RANGE) + self.id % NETWORKS * 16 + offset)
     }
 }
 

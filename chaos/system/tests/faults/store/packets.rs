@@ -51,7 +51,7 @@ async fn partitioned_leader_is_replaced_and_serves_no_stale_reads() {
         ]) {
             clients.rotate_keys();
             let leader = nodes.leader().await;
-            run.record(&loss, &name(leader));
+            run.record(&loss, &node_name(leader));
             nodes.drop_packets(loss, leader);
             clients.wait_for_writes(WRITES_DURING_FAULT).await;
             clients.assert_deposed(leader).await;
@@ -80,7 +80,7 @@ impl Drop for Process {
     }
 }
 
-fn name(node: usize) -> String {
+fn node_name(node: usize) -> String {
     format!("global-{}", node + 1)
 }
 
@@ -96,30 +96,31 @@ impl Nodes {
             .arg(nodes.path("global"));
         for node in 0..NODES {
             let address = nodes.network.node_address(node);
-            init.arg("--node").arg(format!("{}={address}", name(node)));
+            init.arg("--node")
+                .arg(format!("{}={address}", node_name(node)));
         }
         let output = init.output().unwrap();
         assert!(output.status.success(), "{output:?}");
         for node in 0..NODES {
-            let process = nodes.run(node);
+            let process = nodes.spawn_node(node);
             nodes.processes.push(process);
         }
         nodes.wait_until_ready().await;
         nodes
     }
 
-    fn run(&self, node: usize) -> Process {
-        let log = File::create(self.path(&format!("{}.log", name(node)))).unwrap();
+    fn spawn_node(&self, node: usize) -> Process {
+        let log = File::create(self.path(&format!("{}.log", node_name(node)))).unwrap();
         let parent = std::process::id().to_string();
         let namespace = self.network.namespace(node);
         // The wrapper ensures that the node exits with this process, even if this process is
         // killed.
         let mut command = self.torii(&["exec-child", &parent, "ip", "netns", "exec", &namespace]);
         command.arg(binary()).args(["global", "run", "--dir"]);
-        command.arg(self.path("global").join(name(node)));
+        command.arg(self.path("global").join(node_name(node)));
         let address = self.network.node_address(node).to_string();
         command.args(["--address", &address, "--diagnostics-address", &address]);
-        command.arg("--data-dir").arg(self.path(&name(node)));
+        command.arg("--data-dir").arg(self.path(&node_name(node)));
         command
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
@@ -153,11 +154,15 @@ impl Nodes {
         let probe = HttpProbe::new();
         for node in 0..NODES {
             let url = format!("http://{}:5680/ready", self.network.node_address(node));
-            wait_until(&format!("{} is ready", name(node)), DEADLINE, || async {
-                let response = probe.get(&url, None).await?;
-                let ready = response.status.is_success();
-                ready.then_some(()).ok_or(response.body)
-            })
+            wait_until(
+                &format!("{} is ready", node_name(node)),
+                DEADLINE,
+                || async {
+                    let response = probe.get(&url, None).await?;
+                    let ready = response.status.is_success();
+                    ready.then_some(()).ok_or(response.body)
+                },
+            )
             .await
             .unwrap();
         }
@@ -173,7 +178,7 @@ impl Nodes {
             let status = client.status().await.map_err(|error| error.to_string())?;
             let leader = status.nodes.iter().find(|node| node.leader);
             let leader = leader.ok_or("no node reports being the leader")?;
-            let number = (0..NODES).find(|node| name(*node) == leader.name);
+            let number = (0..NODES).find(|node| node_name(*node) == leader.name);
             number.ok_or_else(|| leader.name.clone())
         })
         .await

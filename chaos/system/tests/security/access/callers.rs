@@ -76,7 +76,7 @@ impl Callers {
             port: global,
             admin: &admin,
         };
-        let mut all = vec![
+        let mut tokens = vec![
             (Caller::Anonymous, None),
             (Caller::Malformed, Some("nonsense".to_owned())),
             (
@@ -116,15 +116,15 @@ impl Callers {
                 proxy("default", PROXY, "1h"),
             ),
         ] {
-            all.push((caller, Some(issuer.token(path, &body).await)));
+            tokens.push((caller, Some(issuer.token(path, &body).await)));
         }
         let join_token = playground
             .torii(&["global", "members", "add", "new-node=127.0.0.99"], "")
             .await
             .unwrap();
-        all.push((Caller::Joining, Some(join_token.trim().to_owned())));
-        all.push((Caller::Admin, Some(admin.clone())));
-        let callers = Self(all);
+        tokens.push((Caller::Joining, Some(join_token.trim().to_owned())));
+        tokens.push((Caller::Admin, Some(admin.clone())));
+        let callers = Self(tokens);
         callers.revoke(playground).await;
         callers.wait_for_expiry().await;
         callers
@@ -167,13 +167,13 @@ impl Callers {
             Caller::ExpiredZone,
             Caller::ExpiredProxy,
         ];
-        let last = expired
+        let latest_expiry = expired
             .map(|caller| claims(self.token(caller).unwrap())["exp"].as_f64().unwrap())
             .into_iter()
             .fold(0.0, f64::max);
         wait_until("short-lived tokens expire", DEADLINE, || async {
             let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
-            let remaining = last + 1.0 - now.as_secs_f64();
+            let remaining = latest_expiry + 1.0 - now.as_secs_f64();
             (remaining < 0.0)
                 .then_some(())
                 .ok_or_else(|| remaining.to_string())

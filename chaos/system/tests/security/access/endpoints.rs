@@ -18,7 +18,7 @@ pub(crate) enum ServerPort {
     /// KDS port of the global control plane, for zones.
     Kds,
     /// xDS port of a zone, for proxies.
-    Proxies,
+    Xds,
     /// Peer port of the global nodes.
     Peers,
     /// Health and metrics port of either control plane.
@@ -42,12 +42,12 @@ pub(crate) const SERVICES: &[(&str, ServerPort)] = &[
     ("kuma.mesh.v1alpha1.KDSSyncService", ServerPort::Kds),
     ("torii.status.v1.ZoneStatus", ServerPort::Kds),
     ("torii.status.v1.StatusPeer", ServerPort::Peers),
-    ("torii.status.v1.QuestionPeer", ServerPort::Peers),
+    ("torii.status.v1.QueryPeer", ServerPort::Peers),
     ("torii.peer.v1.RaftPeer", ServerPort::Peers),
     ("torii.members.v1.MemberPeer", ServerPort::Peers),
-    (ADS, ServerPort::Proxies),
-    (LRS, ServerPort::Proxies),
-    (HDS, ServerPort::Proxies),
+    (ADS, ServerPort::Xds),
+    (LRS, ServerPort::Xds),
+    (HDS, ServerPort::Xds),
 ];
 
 /// Services that Envoy defines.

@@ -33,7 +33,7 @@ pub(crate) fn expected_outcome(port: ServerPort, action: Action, caller: Caller)
         }
         (ServerPort::Global(_), Caller::User) => served_if(user_access(action) == Some(true)),
         (ServerPort::Global(_), Caller::Joining) => served_if(action == Action::Join),
-        (ServerPort::Kds, Caller::Zone) | (ServerPort::Proxies, Caller::Proxy) => Outcome::Served,
+        (ServerPort::Kds, Caller::Zone) | (ServerPort::Xds, Caller::Proxy) => Outcome::Served,
         (ServerPort::Kds, Caller::OtherZone | Caller::Ingress) => Outcome::Denied,
         _ => Outcome::Unauthenticated,
     }

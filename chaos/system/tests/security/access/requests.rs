@@ -81,7 +81,7 @@ fn methods(service: &str) -> Vec<String> {
 pub(super) fn all_requests() -> Vec<AccessRequest> {
     use Transport::{Plain, Secure};
 
-    let mut all = Vec::new();
+    let mut requests = Vec::new();
     for port in [
         ServerPort::Global(Secure),
         ServerPort::Global(Plain),
@@ -93,16 +93,17 @@ pub(super) fn all_requests() -> Vec<AccessRequest> {
             .filter(|(served_by, ..)| served_by.includes(port));
         let routes =
             routes.map(|(_, method, route, action)| (method.clone(), (*route).to_owned(), *action));
-        let to_request = |(method, route, action): (Method, String, Action), all| AccessRequest {
-            port,
-            action,
-            operation: Operation::Rest(method, fill_parameters(&route)),
-            all_callers: all,
-        };
-        all.extend(routes.map(|route| to_request(route, true)));
+        let to_request =
+            |(method, route, action): (Method, String, Action), all_callers| AccessRequest {
+                port,
+                action,
+                operation: Operation::Rest(method, fill_parameters(&route)),
+                all_callers,
+            };
+        requests.extend(routes.map(|route| to_request(route, true)));
         // The plaintext port uses the same router.
         if matches!(port, ServerPort::Global(Secure) | ServerPort::Zone(Secure)) {
-            all.extend(
+            requests.extend(
                 kind_routes()
                     .into_iter()
                     .map(|route| to_request(route, false)),
@@ -112,12 +113,12 @@ pub(super) fn all_requests() -> Vec<AccessRequest> {
     for (service, port) in SERVICES {
         let action = match port {
             ServerPort::Kds => Action::Kds,
-            ServerPort::Proxies => Action::Ads,
+            ServerPort::Xds => Action::Ads,
             _ => Action::Peer,
         };
-        all.extend(methods(service).into_iter().map(|path| {
+        requests.extend(methods(service).into_iter().map(|path| {
             let first = match port {
-                ServerPort::Proxies => first_message(&path, PROXY),
+                ServerPort::Xds => first_message(&path, PROXY),
                 _ => Vec::new(),
             };
             AccessRequest {
@@ -128,13 +129,13 @@ pub(super) fn all_requests() -> Vec<AccessRequest> {
             }
         }));
     }
-    all.push(AccessRequest {
-        port: ServerPort::Proxies,
+    requests.push(AccessRequest {
+        port: ServerPort::Xds,
         action: Action::Bootstrap,
         operation: Operation::Bootstrap,
         all_callers: true,
     });
-    all.extend(
+    requests.extend(
         ["/healthy", "/ready", "/metrics"].map(|path| AccessRequest {
             port: ServerPort::Diagnostics,
             action: Action::ReadIndex,
@@ -142,7 +143,7 @@ pub(super) fn all_requests() -> Vec<AccessRequest> {
             all_callers: false,
         }),
     );
-    all
+    requests
 }
 
 /// Fills a route's path parameters with names that do not exist, so that authorized calls have no

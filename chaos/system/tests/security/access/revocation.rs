@@ -26,7 +26,7 @@ struct OpenStream {
 
 /// Opens a stream. `first` is `None` for REST. For gRPC it is the first message, or empty if the
 /// server sends first.
-async fn open(port: &Port, path: &str, token: &str, first: Option<Vec<u8>>) -> OpenStream {
+async fn open_stream(port: &Port, path: &str, token: &str, first: Option<Vec<u8>>) -> OpenStream {
     let connection = port.connect().await.unwrap();
     let token = token.trim();
     let request = match first {
@@ -84,7 +84,7 @@ async fn long_lived_streams_close_when_token_is_revoked() {
     let proxy = playground.torii(&proxy, "").await.unwrap();
 
     let mut streams = Vec::new();
-    for (endpoint, path, token) in [
+    for (server_port, path, token) in [
         (
             ServerPort::Global(Transport::Secure),
             "/torii/watch",
@@ -101,7 +101,7 @@ async fn long_lived_streams_close_when_token_is_revoked() {
             &zone_user_token,
         ),
     ] {
-        streams.push(open(&ports.port(endpoint), path, token, None).await);
+        streams.push(open_stream(&ports.port(server_port), path, token, None).await);
     }
     for (service, method) in [
         (ADS, "DeltaAggregatedResources"),
@@ -111,7 +111,7 @@ async fn long_lived_streams_close_when_token_is_revoked() {
     ] {
         let path = format!("/{service}/{method}");
         let first = first_message(&path, PROXY);
-        streams.push(open(&ports.port(ServerPort::Proxies), &path, &proxy, Some(first)).await);
+        streams.push(open_stream(&ports.port(ServerPort::Xds), &path, &proxy, Some(first)).await);
     }
     for method in [
         "kuma.mesh.v1alpha1.KDSSyncService/GlobalToZoneSync",
@@ -120,7 +120,8 @@ async fn long_lived_streams_close_when_token_is_revoked() {
         "torii.status.v1.ZoneStatus/StreamQueries",
     ] {
         let path = format!("/{method}");
-        streams.push(open(&ports.port(ServerPort::Kds), &path, &zone, Some(Vec::new())).await);
+        streams
+            .push(open_stream(&ports.port(ServerPort::Kds), &path, &zone, Some(Vec::new())).await);
     }
 
     let closed_early = streams.iter().filter(|stream| stream.closed.is_finished());
@@ -135,13 +136,13 @@ async fn long_lived_streams_close_when_token_is_revoked() {
     }
     let revoke = ["tokens", "revoke", "--name", REVOKED_USER];
     playground.torii_in(ZONE, &revoke, "").await.unwrap();
-    for OpenStream { path: what, closed } in streams {
+    for OpenStream { path, closed } in streams {
         let result = tokio::time::timeout(DEADLINE, closed).await;
-        assert!(result.is_ok(), "{what} is still open after the revocation");
+        assert!(result.is_ok(), "{path} is still open after the revocation");
         let status = result.unwrap().unwrap();
         // REST streams close without a status.
-        let expected = (!what.starts_with("/torii/")).then_some("16");
-        assert_eq!(status.as_deref(), expected, "{what}");
+        let expected = (!path.starts_with("/torii/")).then_some("16");
+        assert_eq!(status.as_deref(), expected, "{path}");
     }
     playground.stop().await;
 }

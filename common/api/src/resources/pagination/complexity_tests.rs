@@ -34,10 +34,10 @@ fn query_parsing_cost_is_linear() {
     let bounds = Bounds {
         // The longest allowed URI is four times this length.
         length: 15 * 1024,
-        peak: 128,
-        allocated: 512,
-        error_bytes: 256 * 1024,
-        time: true,
+        peak_per_byte: 128,
+        allocated_per_byte: 512,
+        max_error_bytes: 256 * 1024,
+        measure_time: true,
     };
     bounds.assert_linear("queries", QUERIES, |text| {
         let uri: Uri = format!("/dataplanes?{text}").parse().unwrap();

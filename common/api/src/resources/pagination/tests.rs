@@ -10,7 +10,7 @@ fn query(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
         .collect()
 }
 
-fn select(pairs: &[(&str, &str)]) -> Result<ListQuery, Problem> {
+fn parse_query(pairs: &[(&str, &str)]) -> Result<ListQuery, Problem> {
     ListQuery::parse(
         &query(pairs),
         &Dataplane::DESCRIPTOR,
@@ -54,7 +54,7 @@ fn proxies() -> Vec<Resource> {
 
 fn names(pairs: &[(&str, &str)]) -> Vec<String> {
     let all = proxies();
-    let list_query = select(pairs).unwrap();
+    let list_query = parse_query(pairs).unwrap();
     let page = list_query.page(all.iter());
     page.items
         .iter()
@@ -85,13 +85,13 @@ fn filters_match_name_tag_and_gateway() {
 #[test]
 fn next_offset_is_set_until_last_page() {
     let all = proxies();
-    let first = select(&[("size", "3")]).unwrap();
+    let first = parse_query(&[("size", "3")]).unwrap();
     let page = first.page(all.iter());
     assert_eq!((page.items.len(), page.total, page.next), (3, 4, Some(3)));
-    let last = select(&[("size", "3"), ("offset", "3")]).unwrap();
+    let last = parse_query(&[("size", "3"), ("offset", "3")]).unwrap();
     let page = last.page(all.iter());
     assert_eq!((page.items.len(), page.total, page.next), (1, 4, None));
-    let beyond = select(&[("offset", "9")]).unwrap();
+    let beyond = parse_query(&[("offset", "9")]).unwrap();
     let page = beyond.page(all.iter());
     assert_eq!((page.items.len(), page.total, page.next), (0, 4, None));
 }
@@ -114,11 +114,11 @@ fn invalid_page_or_filter_error_names_field() {
         ),
     ];
     for (pair, detail, field) in cases {
-        let problem = select(&[pair]).unwrap_err();
+        let problem = parse_query(&[pair]).unwrap_err();
         assert_eq!(problem.detail, detail);
         assert_eq!(problem.parameters[0].field, field);
     }
-    let problem = select(&[("offset", "a")]).unwrap_err();
+    let problem = parse_query(&[("offset", "a")]).unwrap_err();
     assert!(problem.parameters.is_empty());
     assert_eq!(problem.title, title::LIST);
 }
@@ -147,8 +147,8 @@ fn next_query_is_sorted_and_escaped() {
 fn filter_count_is_limited() {
     let filters = [("tag", "kuma.io/service:b"), ("filter[labels.a]", "b")];
     for filter in filters {
-        assert!(select(&[filter; MAX_FILTERS]).is_ok());
-        let error = select(&[filter; MAX_FILTERS + 1]).unwrap_err();
+        assert!(parse_query(&[filter; MAX_FILTERS]).is_ok());
+        let error = parse_query(&[filter; MAX_FILTERS + 1]).unwrap_err();
         assert_eq!(error.status, 400);
     }
 }

@@ -12,7 +12,7 @@ use super::*;
 fn import_sets_authenticated_zone() {
     let origin = SyncOrigin::Zone {
         zone: Arc::from("east"),
-        prefix: false,
+        prefix_names: false,
     };
     let tags = || [(tags::ZONE.to_owned(), "west".to_owned())].into();
     let dataplane = Dataplane {
@@ -48,7 +48,7 @@ fn import_sets_authenticated_zone() {
     assert!(origin.owns(&stored));
     let other = SyncOrigin::Zone {
         zone: Arc::from("west"),
-        prefix: false,
+        prefix_names: false,
     };
     assert!(!other.owns(&stored));
 }
@@ -57,7 +57,7 @@ fn import_sets_authenticated_zone() {
 fn zone_ingress_is_forwarded_to_other_zones_but_not_synced_back() {
     let origin = SyncOrigin::Zone {
         zone: Arc::from("east"),
-        prefix: false,
+        prefix_names: false,
     };
     let mut ingress = resource("ZoneIngress", "", "i", &[]);
     let service = |zone: Option<&str>| AvailableService {
@@ -120,7 +120,7 @@ fn zone_ingress_is_forwarded_to_other_zones_but_not_synced_back() {
 fn kinds_not_synced_in_this_direction_are_rejected() {
     let zone = SyncOrigin::Zone {
         zone: Arc::from("east"),
-        prefix: false,
+        prefix_names: false,
     };
     for (kind, mesh) in [
         ("Mesh", ""),
@@ -165,7 +165,7 @@ fn kinds_not_synced_in_this_direction_are_rejected() {
 fn legacy_zone_name_prefix_round_trips() {
     let legacy = SyncOrigin::Zone {
         zone: Arc::from("east"),
-        prefix: true,
+        prefix_names: true,
     };
     let stored = legacy
         .import(resource("Dataplane", "m", "dp.x", &[]))

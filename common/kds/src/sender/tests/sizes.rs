@@ -6,8 +6,8 @@ use crate::version::PROGRESS;
 #[test]
 fn deltas_are_split_at_chunk_size_but_snapshots_are_not() {
     let limits = MessageLimits {
-        chunk: 1000,
-        message: 100_000,
+        max_delta_bytes: 1000,
+        max_message_bytes: 100_000,
     };
     let body = |fill: &str| fill.repeat(300);
     let entries = |fill: &str| ["a", "b", "c", "d"].map(|name| entry(name, &body(fill)));
@@ -29,8 +29,8 @@ fn deltas_are_split_at_chunk_size_but_snapshots_are_not() {
 #[test]
 fn oversized_snapshot_is_reported_without_blocking_other_types() {
     let limits = MessageLimits {
-        chunk: 1000,
-        message: 2000,
+        max_delta_bytes: 1000,
+        max_message_bytes: 2000,
     };
     let mut stream = TestStream(Sender::new(SenderConfig {
         limits,
@@ -52,14 +52,14 @@ fn oversized_snapshot_is_reported_without_blocking_other_types() {
     );
 }
 
-/// Any zone with 9 MiB of certificates needs a chunked snapshot.
+/// A zone with more than 9 MiB of certificates, for example, needs a chunked snapshot.
 #[test]
 fn large_snapshot_is_chunked_for_torii_peer_and_acked_once() {
     let mut stream = TestStream(Sender::new(SenderConfig {
         torii: true,
         limits: MessageLimits {
-            chunk: 1000,
-            message: 2000,
+            max_delta_bytes: 1000,
+            max_message_bytes: 2000,
         },
         initial_sync: InitialSyncMode::Chunked,
         ..SenderConfig::default()
@@ -87,8 +87,8 @@ fn large_snapshot_is_chunked_for_torii_peer_and_acked_once() {
 fn large_snapshot_is_sent_as_deltas_to_new_foreign_peer() {
     let mut stream = TestStream(Sender::new(SenderConfig {
         limits: MessageLimits {
-            chunk: 900,
-            message: 2000,
+            max_delta_bytes: 900,
+            max_message_bytes: 2000,
         },
         initial_sync: InitialSyncMode::Deltas,
         ..SenderConfig::default()
@@ -114,8 +114,8 @@ fn subscribed_types_are_limited() {
 fn nacked_large_snapshot_waits_for_retry_or_change() {
     let mut stream = TestStream(Sender::new(SenderConfig {
         limits: MessageLimits {
-            chunk: 900,
-            message: 2000,
+            max_delta_bytes: 900,
+            max_message_bytes: 2000,
         },
         initial_sync: InitialSyncMode::Deltas,
         ..SenderConfig::default()

@@ -211,10 +211,10 @@ impl Model {
                     .filter(|_| announce)
                     .cloned(),
                 limits: sender::MessageLimits {
-                    chunk: 400,
+                    max_delta_bytes: 400,
                     // Two resources per message for a Torii peer. A foreign peer needs the snapshot
                     // in one message.
-                    message: if self.torii { 700 } else { 10_000 },
+                    max_message_bytes: if self.torii { 700 } else { 10_000 },
                 },
                 initial_sync: if self.torii {
                     sender::InitialSyncMode::Chunked
@@ -305,8 +305,8 @@ impl Model {
         let Some(link) = &mut self.link else {
             return;
         };
-        // Never corrupt the empty global's responses. It cannot be detected if its cluster ID is
-        // unreadable.
+        // Never corrupt the empty global's responses. The receiver cannot recognize it as a
+        // different global if its cluster ID is unreadable.
         let corrupt = corrupt && !link.empty_global;
         let Some(response) = link.responses.pop_front() else {
             return;
@@ -410,7 +410,7 @@ impl Model {
                     .as_mut()
                     .and_then(|link| link.requests.pop_front())
                 {
-                    self.send_to_sender(kuma::sender_event(request));
+                    self.send_to_sender(kuma::decode_request(request));
                 }
             }
             Op::MeshWaitTimeout => self.send_to_sender(sender::SenderEvent::MeshWaitTimeout),

@@ -11,12 +11,12 @@ const CLUSTER: &str = "envoy.config.cluster.v3.Cluster";
 
 #[test]
 fn yaml_and_json_encode_identically_with_go_durations() {
-    let yaml = message(
+    let yaml = parse_message(
         CLUSTER,
         "name: 8080\nconnectTimeout: 1m300ms\ntype: STATIC\naltStatName: yes # text\nmetadata: {filterMetadata: {a: {fields: 5, d: 1s}}}",
     )
     .unwrap();
-    let json = message(
+    let json = parse_message(
         CLUSTER,
         r#"{"name": "8080", "connect_timeout": "60.300s", "type": "STATIC", "alt_stat_name": "yes",
             "metadata": {"filter_metadata": {"a": {"fields": 5, "d": "1s"}}}}"#,
@@ -34,7 +34,7 @@ fn yaml_and_json_encode_identically_with_go_durations() {
 #[test]
 fn typed_configs_accept_go_durations() {
     let name = "envoy.config.listener.v3.Filter";
-    let bytes = message(
+    let bytes = parse_message(
         name,
         "name: envoy.filters.network.tcp_proxy
 typedConfig:
@@ -54,7 +54,8 @@ typedConfig:
 #[test]
 fn resource_requires_supported_type() {
     let (name, bytes) =
-        resource("'@type': type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: a").unwrap();
+        parse_resource("'@type': type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: a")
+            .unwrap();
     assert_eq!(name, CLUSTER);
     assert_eq!(Cluster::decode(bytes.as_slice()).unwrap().name, "a");
     for (text, expected) in [
@@ -68,7 +69,7 @@ fn resource_requires_supported_type() {
             "nope",
         ),
     ] {
-        let reason = resource(text).unwrap_err();
+        let reason = parse_resource(text).unwrap_err();
         assert!(reason.contains(expected), "{text}: {reason}");
     }
 }
@@ -86,6 +87,9 @@ fn invalid_message_returns_reason() {
         "connectTimeout: soon",
         "typedExtensionProtocolOptions: {a: {'@type': type.googleapis.com/nope}}",
     ] {
-        assert!(!message(CLUSTER, text).unwrap_err().is_empty(), "{text}");
+        assert!(
+            !parse_message(CLUSTER, text).unwrap_err().is_empty(),
+            "{text}"
+        );
     }
 }

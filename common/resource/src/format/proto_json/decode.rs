@@ -39,16 +39,16 @@ impl Decoder {
         self.violations
     }
 
-    /// Decodes a node as a message. `null` is the empty message (D7).
-    pub(crate) fn message(
+    /// Decodes a node as a message. `null` is the empty message (resources §1.3, D7).
+    pub(crate) fn decode_message(
         &mut self,
         descriptor: &MessageDescriptor,
         node: &DocumentNode,
     ) -> DynamicMessage {
         match descriptor.full_name() {
-            "google.protobuf.Duration" => self.duration(descriptor, node),
-            "google.protobuf.Timestamp" => self.timestamp(descriptor, node),
-            "google.protobuf.Struct" => self.struct_message(descriptor, node),
+            "google.protobuf.Duration" => self.decode_duration(descriptor, node),
+            "google.protobuf.Timestamp" => self.decode_timestamp(descriptor, node),
+            "google.protobuf.Struct" => self.decode_struct(descriptor, node),
             "google.protobuf.BoolValue"
             | "google.protobuf.BytesValue"
             | "google.protobuf.DoubleValue"
@@ -57,14 +57,18 @@ impl Decoder {
             | "google.protobuf.Int64Value"
             | "google.protobuf.StringValue"
             | "google.protobuf.UInt32Value"
-            | "google.protobuf.UInt64Value" => self.wrapper(descriptor, node),
-            _ => self.object(descriptor, node),
+            | "google.protobuf.UInt64Value" => self.decode_wrapper(descriptor, node),
+            _ => self.decode_object(descriptor, node),
         }
     }
 
-    fn object(&mut self, descriptor: &MessageDescriptor, node: &DocumentNode) -> DynamicMessage {
+    fn decode_object(
+        &mut self,
+        descriptor: &MessageDescriptor,
+        node: &DocumentNode,
+    ) -> DynamicMessage {
         match node {
-            DocumentNode::Map(entries) => self.fields(descriptor, entries, &[]),
+            DocumentNode::Map(entries) => self.decode_fields(descriptor, entries, &[]),
             DocumentNode::Null => DynamicMessage::new(descriptor.clone()),
             other => {
                 self.report_type_mismatch("an object", other);
@@ -74,7 +78,7 @@ impl Decoder {
     }
 
     /// Decodes map entries as the fields of a message, skipping `ignored_keys`.
-    pub(crate) fn fields(
+    pub(crate) fn decode_fields(
         &mut self,
         descriptor: &MessageDescriptor,
         entries: &[(DocumentKey, DocumentNode)],
@@ -106,8 +110,8 @@ impl Decoder {
         for field in super::encode::declared_fields(descriptor) {
             let value = values.get(&field.number()).map(|(_, value)| *value);
             if let Some(value) = value.filter(|value| **value != DocumentNode::Null) {
-                let parent = self.path.field(field.json_name());
-                self.field(&mut message, &field, value);
+                let parent = self.path.push_field(field.json_name());
+                self.decode_field(&mut message, &field, value);
                 self.path.truncate(parent);
             }
         }
@@ -121,7 +125,7 @@ impl Decoder {
 
     /// Reports a key that is not a field of the message.
     fn report_unknown_field(&mut self, descriptor: &MessageDescriptor, key: &str) {
-        let parent = self.path.field(key);
+        let parent = self.path.push_field(key);
         self.report_with(|| {
             let names: Vec<_> = descriptor
                 .fields()
@@ -136,18 +140,18 @@ impl Decoder {
         self.path.truncate(parent);
     }
 
-    fn field(
+    fn decode_field(
         &mut self,
         message: &mut DynamicMessage,
         field: &FieldDescriptor,
         node: &DocumentNode,
     ) {
         let value = if field.is_map() {
-            self.map(field, node)
+            self.decode_map(field, node)
         } else if field.is_list() {
-            self.list(field, node)
+            self.decode_list(field, node)
         } else {
-            self.value(&field.kind(), node)
+            self.decode_value(&field.kind(), node)
         };
         if let Some(value) = value
             && message.try_set_field(field, value).is_err()
@@ -156,21 +160,21 @@ impl Decoder {
         }
     }
 
-    fn list(&mut self, field: &FieldDescriptor, node: &DocumentNode) -> Option<Value> {
+    fn decode_list(&mut self, field: &FieldDescriptor, node: &DocumentNode) -> Option<Value> {
         let DocumentNode::List(items) = node else {
             return self.type_mismatch("a list", node);
         };
         let kind = field.kind();
         let mut values = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
-            let parent = self.path.index(index);
-            values.extend(self.value(&kind, item));
+            let parent = self.path.push_index(index);
+            values.extend(self.decode_value(&kind, item));
             self.path.truncate(parent);
         }
         Some(Value::List(values))
     }
 
-    fn map(&mut self, field: &FieldDescriptor, node: &DocumentNode) -> Option<Value> {
+    fn decode_map(&mut self, field: &FieldDescriptor, node: &DocumentNode) -> Option<Value> {
         let DocumentNode::Map(entries) = node else {
             return self.type_mismatch("an object", node);
         };
@@ -184,39 +188,49 @@ impl Decoder {
         let kind = entry.map_entry_value_field().kind();
         let mut values = Vec::with_capacity(entries.len());
         for (key, item) in entries {
-            let parent = self.path.key(key);
-            let value = self.value(&kind, item);
+            let parent = self.path.push_key(key);
+            let value = self.decode_value(&kind, item);
             values.extend(value.map(|value| (MapKey::String(key.to_string()), value)));
             self.path.truncate(parent);
         }
         Some(Value::Map(values.into_iter().collect()))
     }
 
-    fn value(&mut self, kind: &Kind, node: &DocumentNode) -> Option<Value> {
+    fn decode_value(&mut self, kind: &Kind, node: &DocumentNode) -> Option<Value> {
         match kind {
-            Kind::Message(descriptor) => Some(Value::Message(self.message(descriptor, node))),
-            Kind::Enum(descriptor) => self.enumeration(descriptor, node).map(Value::EnumNumber),
-            Kind::String => self.text(node).map(Value::String),
-            Kind::Bytes => self.bytes(node).map(|bytes| Value::Bytes(bytes.into())),
+            Kind::Message(descriptor) => {
+                Some(Value::Message(self.decode_message(descriptor, node)))
+            }
+            Kind::Enum(descriptor) => self.decode_enum(descriptor, node).map(Value::EnumNumber),
+            Kind::String => self.decode_string(node).map(Value::String),
+            Kind::Bytes => self
+                .decode_bytes(node)
+                .map(|bytes| Value::Bytes(bytes.into())),
             Kind::Bool => match node {
                 DocumentNode::Bool(value, _) => Some(Value::Bool(*value)),
                 other => self.type_mismatch("true or false", other),
             },
-            Kind::Double => self.float(node).map(Value::F64),
+            Kind::Double => self.decode_float(node).map(Value::F64),
             #[expect(
                 clippy::cast_possible_truncation,
                 reason = "the field is single precision"
             )]
-            Kind::Float => self.float(node).map(|value| Value::F32(value as f32)),
-            Kind::Uint32 | Kind::Fixed32 => self.integer(node).map(Value::U32),
-            Kind::Uint64 | Kind::Fixed64 => self.integer(node).map(Value::U64),
-            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => self.integer(node).map(Value::I32),
-            Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => self.integer(node).map(Value::I64),
+            Kind::Float => self
+                .decode_float(node)
+                .map(|value| Value::F32(value as f32)),
+            Kind::Uint32 | Kind::Fixed32 => self.decode_integer(node).map(Value::U32),
+            Kind::Uint64 | Kind::Fixed64 => self.decode_integer(node).map(Value::U64),
+            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => {
+                self.decode_integer(node).map(Value::I32)
+            }
+            Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
+                self.decode_integer(node).map(Value::I64)
+            }
         }
     }
 
     /// Decodes a string, or the source text of an unquoted YAML scalar.
-    fn text(&mut self, node: &DocumentNode) -> Option<String> {
+    fn decode_string(&mut self, node: &DocumentNode) -> Option<String> {
         match node.as_text() {
             Some(text) => Some(text.to_owned()),
             None if matches!(node, DocumentNode::Null) => {
@@ -227,8 +241,8 @@ impl Decoder {
         }
     }
 
-    fn bytes(&mut self, node: &DocumentNode) -> Option<Vec<u8>> {
-        let text = self.text(node)?;
+    fn decode_bytes(&mut self, node: &DocumentNode) -> Option<Vec<u8>> {
+        let text = self.decode_string(node)?;
         let text: String = text.chars().filter(|c| !matches!(c, '\r' | '\n')).collect();
         let bytes = BASE64.decode(text);
         if bytes.is_err() {
@@ -238,9 +252,9 @@ impl Decoder {
         bytes.ok()
     }
 
-    fn enumeration(&mut self, descriptor: &EnumDescriptor, node: &DocumentNode) -> Option<i32> {
+    fn decode_enum(&mut self, descriptor: &EnumDescriptor, node: &DocumentNode) -> Option<i32> {
         match node {
-            DocumentNode::Number(..) => self.integer(node),
+            DocumentNode::Number(..) => self.decode_integer(node),
             DocumentNode::String(name) => self.enum_by_name(descriptor, name),
             DocumentNode::Bool(_, ScalarForm::Literal(name)) => self.enum_by_name(descriptor, name),
             other => self.type_mismatch("an enum value name", other),
@@ -265,7 +279,7 @@ impl Decoder {
     }
 
     /// Decodes an integer, which may be quoted (D4).
-    fn integer<T>(&mut self, node: &DocumentNode) -> Option<T>
+    fn decode_integer<T>(&mut self, node: &DocumentNode) -> Option<T>
     where
         T: TryFrom<i128>,
     {
@@ -286,7 +300,7 @@ impl Decoder {
         value
     }
 
-    fn float(&mut self, node: &DocumentNode) -> Option<f64> {
+    fn decode_float(&mut self, node: &DocumentNode) -> Option<f64> {
         let value = match node {
             DocumentNode::Number(number, _) => number.as_f64(),
             DocumentNode::String(text) => text.parse::<f64>().ok(),
@@ -300,17 +314,25 @@ impl Decoder {
     }
 
     /// Decodes a `google.protobuf` wrapper type from its bare value.
-    fn wrapper(&mut self, descriptor: &MessageDescriptor, node: &DocumentNode) -> DynamicMessage {
+    fn decode_wrapper(
+        &mut self,
+        descriptor: &MessageDescriptor,
+        node: &DocumentNode,
+    ) -> DynamicMessage {
         let mut message = DynamicMessage::new(descriptor.clone());
         if *node != DocumentNode::Null
             && let Some(field) = descriptor.get_field(1)
         {
-            self.field(&mut message, &field, node);
+            self.decode_field(&mut message, &field, node);
         }
         message
     }
 
-    fn duration(&mut self, descriptor: &MessageDescriptor, node: &DocumentNode) -> DynamicMessage {
+    fn decode_duration(
+        &mut self,
+        descriptor: &MessageDescriptor,
+        node: &DocumentNode,
+    ) -> DynamicMessage {
         let value = node.as_text().and_then(duration::parse);
         if value.is_none() {
             self.report("must be a duration such as 300ms, 15s or 1h30m");
@@ -318,7 +340,11 @@ impl Decoder {
         transcode(descriptor, &value.unwrap_or_default())
     }
 
-    fn timestamp(&mut self, descriptor: &MessageDescriptor, node: &DocumentNode) -> DynamicMessage {
+    fn decode_timestamp(
+        &mut self,
+        descriptor: &MessageDescriptor,
+        node: &DocumentNode,
+    ) -> DynamicMessage {
         let value = node
             .as_text()
             .and_then(|text| text.parse::<Timestamp>().ok());
@@ -336,7 +362,7 @@ impl Decoder {
     }
 
     /// Decodes a `google.protobuf.Struct` from any object (D9).
-    fn struct_message(
+    fn decode_struct(
         &mut self,
         descriptor: &MessageDescriptor,
         node: &DocumentNode,

@@ -3,13 +3,13 @@
 
 use prost_types::Duration;
 
-use crate::duration::nanoseconds;
+use crate::duration::parse_nanos;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 /// Parses a Go duration string.
 pub(crate) fn parse(text: &str) -> Option<Duration> {
-    let total = nanoseconds(text).ok()?;
+    let total = parse_nanos(text).ok()?;
     Some(Duration {
         seconds: total / NANOS_PER_SECOND,
         nanos: i32::try_from(total % NANOS_PER_SECOND).ok()?,

@@ -13,7 +13,7 @@ use serde_json::{Map, Number, Value as Json};
 
 use super::duration;
 
-/// Returns the fields of a message in the order of its `.proto` file (E5).
+/// Returns the fields of a message in the order of its `.proto` file (resources §1.3, E5).
 pub(crate) fn declared_fields(
     descriptor: &MessageDescriptor,
 ) -> impl Iterator<Item = FieldDescriptor> {
@@ -25,19 +25,19 @@ pub(crate) fn declared_fields(
 }
 
 /// Encodes a message as an object, even if it is a well-known type.
-pub(crate) fn object(message: &DynamicMessage) -> Map<String, Json> {
+pub(crate) fn encode_object(message: &DynamicMessage) -> Map<String, Json> {
     let descriptor = message.descriptor();
     let mut map = Map::new();
     for field in declared_fields(&descriptor) {
         if message.has_field(&field) {
-            let value = json(&field.kind(), &message.get_field(&field));
+            let value = encode_value(&field.kind(), &message.get_field(&field));
             map.insert(field.json_name().to_owned(), value);
         }
     }
     map
 }
 
-fn json(kind: &Kind, value: &Value) -> Json {
+fn encode_value(kind: &Kind, value: &Value) -> Json {
     match value {
         Value::Bool(value) => Json::Bool(*value),
         Value::I32(value) => Json::from(*value),
@@ -45,23 +45,25 @@ fn json(kind: &Kind, value: &Value) -> Json {
         Value::I64(value) => Json::String(value.to_string()),
         Value::U64(value) => Json::String(value.to_string()),
         // Use the shortest representation that round-trips: 0.1, not 0.10000000149011612.
-        Value::F32(value) => float(
+        Value::F32(value) => encode_float(
             value
                 .to_string()
                 .parse()
                 .unwrap_or_else(|_| f64::from(*value)),
         ),
-        Value::F64(value) => float(*value),
+        Value::F64(value) => encode_float(*value),
         Value::String(value) => Json::String(value.clone()),
         Value::Bytes(value) => Json::String(BASE64.encode(value)),
         Value::EnumNumber(number) => match kind {
-            Kind::Enum(descriptor) => enumeration(descriptor, *number),
+            Kind::Enum(descriptor) => encode_enum(descriptor, *number),
             _ => Json::from(*number),
         },
         Value::Message(message) => {
-            well_known(message).unwrap_or_else(|| Json::Object(object(message)))
+            encode_well_known(message).unwrap_or_else(|| Json::Object(encode_object(message)))
         }
-        Value::List(items) => Json::Array(items.iter().map(|item| json(kind, item)).collect()),
+        Value::List(items) => {
+            Json::Array(items.iter().map(|item| encode_value(kind, item)).collect())
+        }
         Value::Map(entries) => {
             let value_kind = match kind {
                 Kind::Message(entry) => entry.map_entry_value_field().kind(),
@@ -69,14 +71,14 @@ fn json(kind: &Kind, value: &Value) -> Json {
             };
             let sorted: BTreeMap<String, Json> = entries
                 .iter()
-                .map(|(key, value)| (key_text(key), json(&value_kind, value)))
+                .map(|(key, value)| (key_text(key), encode_value(&value_kind, value)))
                 .collect();
             Json::Object(sorted.into_iter().collect())
         }
     }
 }
 
-fn enumeration(descriptor: &EnumDescriptor, number: i32) -> Json {
+fn encode_enum(descriptor: &EnumDescriptor, number: i32) -> Json {
     descriptor.get_value(number).map_or_else(
         || Json::from(number),
         |value| Json::String(value.name().to_owned()),
@@ -94,7 +96,7 @@ fn key_text(key: &MapKey) -> String {
     }
 }
 
-fn well_known(message: &DynamicMessage) -> Option<Json> {
+fn encode_well_known(message: &DynamicMessage) -> Option<Json> {
     let descriptor = message.descriptor();
     let name = descriptor.full_name().strip_prefix("google.protobuf.")?;
     match name {
@@ -104,7 +106,7 @@ fn well_known(message: &DynamicMessage) -> Option<Json> {
         }
         "Timestamp" => {
             let value: prost_types::Timestamp = message.transcode_to().ok()?;
-            Some(Json::String(timestamp(&value)?))
+            Some(Json::String(format_timestamp(&value)?))
         }
         "Struct" => {
             let value: prost_types::Struct = message.transcode_to().ok()?;
@@ -113,14 +115,14 @@ fn well_known(message: &DynamicMessage) -> Option<Json> {
         "BoolValue" | "BytesValue" | "DoubleValue" | "FloatValue" | "Int32Value" | "Int64Value"
         | "StringValue" | "UInt32Value" | "UInt64Value" => {
             let field = descriptor.get_field(1)?;
-            Some(json(&field.kind(), &message.get_field(&field)))
+            Some(encode_value(&field.kind(), &message.get_field(&field)))
         }
         _ => None,
     }
 }
 
 /// Formats a UTC timestamp with 0, 3, 6 or 9 fractional digits (E4).
-fn timestamp(value: &prost_types::Timestamp) -> Option<String> {
+fn format_timestamp(value: &prost_types::Timestamp) -> Option<String> {
     let time = Timestamp::new(value.seconds, value.nanos).ok()?;
     let seconds = time.strftime("%Y-%m-%dT%H:%M:%S");
     let nanos = time.subsec_nanosecond();
@@ -136,7 +138,7 @@ fn timestamp(value: &prost_types::Timestamp) -> Option<String> {
 }
 
 /// Prints integral values without a fraction, as Go does.
-fn float(value: f64) -> Json {
+fn encode_float(value: f64) -> Json {
     const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
     if value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER {
         #[expect(clippy::cast_possible_truncation, reason = "an integer below 2^53")]
@@ -161,7 +163,7 @@ fn struct_value_to_json(value: &prost_types::Value) -> Json {
     match &value.kind {
         None | Some(Kind::NullValue(_)) => Json::Null,
         Some(Kind::BoolValue(value)) => Json::Bool(*value),
-        Some(Kind::NumberValue(value)) => float(*value),
+        Some(Kind::NumberValue(value)) => encode_float(*value),
         Some(Kind::StringValue(value)) => Json::String(value.clone()),
         Some(Kind::StructValue(value)) => struct_to_json(value),
         Some(Kind::ListValue(value)) => {

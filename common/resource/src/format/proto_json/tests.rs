@@ -70,7 +70,7 @@ fn enums_are_read_by_name_and_number_and_unknown_numbers_are_kept() {
 fn numbers_may_be_quoted_but_not_fractional_or_out_of_range() {
     let port = |port: Value| json!({"conf": {"listeners": [{"port": port}]}});
     assert_eq!(round_trip(GATEWAY, &port(json!("8080"))), port(json!(8080)));
-    for bad in [
+    for invalid in [
         json!(1.5),
         json!(-1),
         json!(4_294_967_296_u64),
@@ -79,14 +79,14 @@ fn numbers_may_be_quoted_but_not_fractional_or_out_of_range() {
         json!(true),
         json!([]),
     ] {
-        let errors = errors(GATEWAY, &port(bad.clone()));
+        let errors = errors(GATEWAY, &port(invalid.clone()));
         assert!(
             errors
                 .iter()
                 .all(|error| error.starts_with("conf.listeners[0].port: must be ")),
-            "{bad}"
+            "{invalid}"
         );
-        assert_eq!(errors.len(), 1, "{bad}");
+        assert_eq!(errors.len(), 1, "{invalid}");
     }
 }
 
@@ -113,7 +113,7 @@ fn durations_parse_as_go_strings_and_print_as_seconds() {
             "{text}"
         );
     }
-    for bad in [
+    for invalid in [
         "",
         "5",
         "s",
@@ -125,7 +125,7 @@ fn durations_parse_as_go_strings_and_print_as_seconds() {
         "9999999999h",
         ".",
     ] {
-        assert_eq!(duration::parse(bad), None, "{bad}");
+        assert_eq!(duration::parse(invalid), None, "{invalid}");
     }
     let mesh = |text: &str| json!({"mtls": {"backends": [{"dpCert": {"requestTimeout": text}}]}});
     assert_eq!(round_trip(MESH, &mesh("1m")), mesh("60s"));

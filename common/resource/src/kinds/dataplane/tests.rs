@@ -5,7 +5,7 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
 use super::Dataplane;
 use crate::format::universal;
 use crate::kind::{AdmissionContext, Kind as _, Mode};
-use crate::kinds::test_util::{kuma, kuma_fields, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields};
 
 const NONE: [&str; 0] = [];
 
@@ -15,25 +15,25 @@ fn networking(networking: &str) -> String {
 
 #[test]
 fn sidecars_and_both_gateway_types_are_valid() {
-    for good in [
+    for valid in [
         "inbound: [{port: 80, servicePort: 8080, serviceAddress: 127.0.0.1, tags: {kuma.io/service: web, kuma.io/protocol: HTTP}}]",
         "inbound: [{port: 80, tags: {kuma.io/service: 8080}, serviceProbe: {interval: 1s, unhealthyThreshold: 3, tcp: {}}}]",
         "outbound: [{port: 33033, tags: {kuma.io/service: backend}}], gateway: {tags: {kuma.io/service: kong, kuma.io/protocol: tcp}}",
         "gateway: {type: BUILTIN, tags: {kuma.io/service: edge-gateway}}, admin: {port: 9901}",
     ] {
-        assert_eq!(kuma(&networking(good)), NONE, "{good}");
-        assert_eq!(strict_fields(&networking(good)), NONE, "{good}");
+        assert_eq!(kuma_violations(&networking(valid)), NONE, "{valid}");
+        assert_eq!(strict_fields(&networking(valid)), NONE, "{valid}");
     }
 }
 
 #[test]
 fn violations_match_recorded_kuma_response() {
     assert_eq!(
-        kuma("type: Dataplane\nname: d"),
+        kuma_violations("type: Dataplane\nname: d"),
         ["networking: cannot be empty"]
     );
     assert_eq!(
-        kuma("type: Dataplane\nname: d\nnetworking: {inbound: [{port: 0, tags: {}}]}"),
+        kuma_violations("type: Dataplane\nname: d\nnetworking: {inbound: [{port: 0, tags: {}}]}"),
         [
             "networking.address: address can't be empty",
             "networking.inbound[0].port: port must be in the range [1, 65535]",
@@ -170,7 +170,7 @@ fn outbounds_probes_metrics_and_the_admin_port_are_checked() {
 fn invalid_advertised_address_fails_only_strict_validation() {
     let yaml =
         networking("advertisedAddress: 'a b', gateway: {type: 7, tags: {kuma.io/service: a}}");
-    assert_eq!(kuma(&yaml), NONE);
+    assert_eq!(kuma_violations(&yaml), NONE);
     assert_eq!(
         strict_fields(&yaml),
         ["networking.advertisedAddress", "networking.gateway.type"]

@@ -13,8 +13,8 @@ use crate::kinds::Dataplane;
 use crate::kinds::mesh::check_metrics_backend;
 use crate::tags::{PROTOCOL, SERVICE};
 use crate::validation::{
-    CANNOT_BE_EMPTY, TagRules, address_error, check_protocol, check_tags, is_ip, is_local,
-    is_url_path, port, positive_duration,
+    CANNOT_BE_EMPTY, TagRules, address_error, check_port, check_positive_duration, check_protocol,
+    check_tags, is_ip, is_url_path, overlaps_admin_address,
 };
 use crate::violation::Violations;
 
@@ -80,7 +80,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
 /// address.
 fn check_admin(networking: &Networking, violations: &mut Violations) {
     let explicit = networking.admin.as_ref().map(|admin| admin.port);
-    let port = explicit.unwrap_or(Dataplane::ADMIN_PORT);
+    let port = explicit.unwrap_or(Dataplane::DEFAULT_ADMIN_PORT);
     let conflict_reason = |listeners: &str| match explicit {
         Some(_) => format!("must differ from the ports of the {listeners}"),
         None => format!("defaults to {port}, and must differ from the ports of the {listeners}"),
@@ -93,14 +93,14 @@ fn check_admin(networking: &Networking, violations: &mut Violations) {
         } else {
             inbound.service_port
         };
-        (inbound.port == port && is_local(address))
-            || (service_port == port && is_local(service_address))
+        (inbound.port == port && overlaps_admin_address(address))
+            || (service_port == port && overlaps_admin_address(service_address))
     });
     if inbound {
         violations.add("networking.admin.port", conflict_reason("inbounds"));
     }
     let outbound = networking.outbound.iter().any(|outbound| {
-        outbound.port == port && is_local(or_default(&outbound.address, LOCALHOST))
+        outbound.port == port && overlaps_admin_address(or_default(&outbound.address, LOCALHOST))
     });
     if outbound {
         violations.add("networking.admin.port", conflict_reason("outbounds"));
@@ -133,9 +133,9 @@ fn check_networking(networking: &Networking, violations: &mut Violations) {
 }
 
 fn check_inbound(path: &str, inbound: &Inbound, proxy_address: &str, violations: &mut Violations) {
-    port(format!("{path}.port"), inbound.port, violations);
+    check_port(format!("{path}.port"), inbound.port, violations);
     if inbound.service_port != 0 {
-        port(
+        check_port(
             format!("{path}.servicePort"),
             inbound.service_port,
             violations,
@@ -181,12 +181,12 @@ fn check_inbound(path: &str, inbound: &Inbound, proxy_address: &str, violations:
 }
 
 fn check_service_probe(path: &str, probe: &ServiceProbe, violations: &mut Violations) {
-    positive_duration(
+    check_positive_duration(
         format!("{path}.interval"),
         probe.interval.as_ref(),
         violations,
     );
-    positive_duration(
+    check_positive_duration(
         format!("{path}.timeout"),
         probe.timeout.as_ref(),
         violations,
@@ -202,7 +202,7 @@ fn check_service_probe(path: &str, probe: &ServiceProbe, violations: &mut Violat
 }
 
 fn check_outbound(path: &str, outbound: &Outbound, violations: &mut Violations) {
-    port(format!("{path}.port"), outbound.port, violations);
+    check_port(format!("{path}.port"), outbound.port, violations);
     if !outbound.address.is_empty() && !is_ip(&outbound.address) {
         violations.add(
             format!("{path}.address"),
@@ -214,7 +214,7 @@ fn check_outbound(path: &str, outbound: &Outbound, violations: &mut Violations) 
         return;
     }
     let rules = TagRules {
-        at_least_one: false,
+        require_non_empty: false,
         ..TagRules::SERVICE_TAGS
     };
     check_tags(&format!("{path}.tags"), &outbound.tags, rules, violations);
@@ -268,10 +268,10 @@ fn check_probes(probes: Option<&Probes>, violations: &mut Violations) {
     let Some(probes) = probes else {
         return;
     };
-    port("probes.port", probes.port, violations);
+    check_port("probes.port", probes.port, violations);
     for (index, endpoint) in probes.endpoints.iter().enumerate() {
         let path = format!("probes.endpoints[{index}]");
-        port(
+        check_port(
             format!("{path}.inboundPort"),
             endpoint.inbound_port,
             violations,

@@ -1,6 +1,6 @@
 //! Tests the rules of policies §4.2.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 fn service(networking: &str, tags: &str) -> String {
     format!("type: ExternalService\nname: e\nnetworking: {networking}\ntags: {tags}")
@@ -20,8 +20,12 @@ fn complete_services_are_valid() {
             networking,
             "{kuma.io/service: ext, kuma.io/protocol: HTTP2, kuma.io/zone: east}",
         );
-        assert!(kuma(&yaml).is_empty(), "{networking}: {:?}", kuma(&yaml));
-        assert!(strict(&yaml).is_empty(), "{networking}");
+        assert!(
+            kuma_violations(&yaml).is_empty(),
+            "{networking}: {:?}",
+            kuma_violations(&yaml)
+        );
+        assert!(strict_violations(&yaml).is_empty(), "{networking}");
     }
 }
 
@@ -61,7 +65,7 @@ fn address_must_be_host_and_port() {
         ),
     ];
     for (address, reasons) in cases {
-        let found = kuma(&service(&format!("{{address: '{address}'}}"), TAGS));
+        let found = kuma_violations(&service(&format!("{{address: '{address}'}}"), TAGS));
         for reason in reasons {
             assert!(
                 found.contains(&format!("{path}: {reason}")),
@@ -75,7 +79,7 @@ fn address_must_be_host_and_port() {
 #[test]
 fn missing_and_invalid_fields_are_reported() {
     assert_eq!(
-        kuma("type: ExternalService\nname: e"),
+        kuma_violations("type: ExternalService\nname: e"),
         [
             "networking: should have networking",
             "tags: must have at least one tag",
@@ -107,7 +111,7 @@ fn unusable_tls_settings_fail_only_strict_validation() {
         ("{caCert: {file: ca.pem}}", "networking.tls.caCert.file"),
     ] {
         let yaml = service(&format!("{{address: 'a:1', tls: {tls}}}"), TAGS);
-        assert!(kuma(&yaml).is_empty(), "{tls}");
+        assert!(kuma_violations(&yaml).is_empty(), "{tls}");
         assert_eq!(strict_fields(&yaml), [field], "{tls}");
     }
 }

@@ -7,7 +7,7 @@ use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 
 use crate::validation::{
-    CANNOT_BE_EMPTY, TagRules, check_protocol, check_tags, is_host, port, split_host_port,
+    CANNOT_BE_EMPTY, TagRules, check_port, check_protocol, check_tags, is_host, split_host_port,
 };
 use crate::violation::Violations;
 
@@ -34,11 +34,11 @@ fn check_address(address: &str, violations: &mut Violations) {
         violations.add(path, "address can't be empty");
         return;
     }
-    let parts = split_host_port(address);
-    if parts.is_none() {
+    let host_port = split_host_port(address);
+    if host_port.is_none() {
         violations.add(path, "unable to parse address: use HOST:PORT");
     }
-    let (host, number) = parts.unwrap_or_default();
+    let (host, number) = host_port.unwrap_or_default();
     if !is_host(host) {
         violations.add(path, "address has to be valid IP address or domain name");
     }
@@ -50,7 +50,7 @@ fn check_address(address: &str, violations: &mut Violations) {
     if number.is_none() {
         violations.add(path, "unable to parse port in address");
     }
-    port(path, number.unwrap_or(0), violations);
+    check_port(path, number.unwrap_or(0), violations);
 }
 
 fn check_tls(tls: &Tls, violations: &mut Violations) {

@@ -3,7 +3,7 @@
 const UNITS: [(&str, u64); 3] = [("kbps", 1), ("mbps", 1_000), ("gbps", 1_000_000)];
 
 /// Returns the limit in kilobits per second. The syntax is digits, an optional space and a unit.
-pub(super) fn kbps(limit: &str) -> Option<u64> {
+pub(super) fn parse_kbps(limit: &str) -> Option<u64> {
     let (number, factor) = UNITS
         .iter()
         .find_map(|(unit, factor)| Some((limit.strip_suffix(unit)?, *factor)))?;
@@ -37,7 +37,7 @@ mod tests {
             ("7 kbps", 7),
             ("0kbps", 0),
         ] {
-            assert_eq!(kbps(limit), Some(expected), "{limit}");
+            assert_eq!(parse_kbps(limit), Some(expected), "{limit}");
         }
         for limit in [
             "",
@@ -51,7 +51,7 @@ mod tests {
             "50 Mbps",
             "18446744073709551615gbps",
         ] {
-            assert_eq!(kbps(limit), None, "{limit}");
+            assert_eq!(parse_kbps(limit), None, "{limit}");
         }
         assert!(has_unit("x kbps y") && !has_unit("50 bps"));
     }

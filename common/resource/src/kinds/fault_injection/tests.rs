@@ -1,6 +1,6 @@
 //! Tests the rules of policies §4.3 and §1.3.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 fn conf(conf: &str) -> String {
     format!(
@@ -15,7 +15,7 @@ fn complete_faults_are_valid() {
         "conf: {delay: {percentage: 50.5, value: 5s}, abort: {percentage: 0, httpStatus: 500}, \
          responseBandwidth: {percentage: 100, limit: 50 mbps}}",
     );
-    assert!(kuma(&yaml).is_empty() && strict(&yaml).is_empty());
+    assert!(kuma_violations(&yaml).is_empty() && strict_violations(&yaml).is_empty());
 }
 
 #[test]
@@ -26,21 +26,21 @@ fn destinations_require_http_protocol() {
 conf: {{abort: {{percentage: 1, httpStatus: 500}}}}"
         )
     };
-    for good in [
+    for valid in [
         "{kuma.io/protocol: grpc}",
         "{kuma.io/protocol: http2, kuma.io/service: a, v: '*'}",
     ] {
-        assert!(kuma(&yaml(good)).is_empty(), "{good}");
+        assert!(kuma_violations(&yaml(valid)).is_empty(), "{valid}");
     }
     assert_eq!(
-        kuma(&yaml("{kuma.io/service: a}")),
+        kuma_violations(&yaml("{kuma.io/service: a}")),
         ["destinations[0].match: protocol must be specified"]
     );
-    for bad in ["'*'", "tcp", "HTTP"] {
+    for invalid in ["'*'", "tcp", "HTTP"] {
         assert_eq!(
-            kuma(&yaml(&format!("{{kuma.io/protocol: {bad}}}"))),
+            kuma_violations(&yaml(&format!("{{kuma.io/protocol: {invalid}}}"))),
             ["destinations[0].match[\"kuma.io/protocol\"]: must be one of the [http, http2, grpc]"],
-            "{bad}"
+            "{invalid}"
         );
     }
 }
@@ -48,8 +48,8 @@ conf: {{abort: {{percentage: 1, httpStatus: 500}}}}"
 #[test]
 fn missing_and_invalid_values_are_reported() {
     let no_faults = ["conf: must have at least one of the faults configured"];
-    assert_eq!(kuma(&conf("")), no_faults);
-    assert_eq!(kuma(&conf("conf: {}")), no_faults);
+    assert_eq!(kuma_violations(&conf("")), no_faults);
+    assert_eq!(kuma_violations(&conf("conf: {}")), no_faults);
     assert_eq!(
         kuma_fields(&conf("conf: {delay: {}, abort: {}}")),
         [
@@ -61,7 +61,7 @@ fn missing_and_invalid_values_are_reported() {
         ]
     );
     assert_eq!(
-        kuma(&conf(
+        kuma_violations(&conf(
             "conf: {delay: {percentage: 100.1, value: 1s}, abort: {percentage: -1, httpStatus: 306}, \
              responseBandwidth: {percentage: 1, limit: 50 bps}}"
         )),
@@ -93,7 +93,7 @@ fn values_invalid_for_envoy_fail_only_strict_validation() {
         ),
     ] {
         let yaml = conf(&format!("conf: {{{text}}}"));
-        assert!(kuma(&yaml).is_empty(), "{text}");
+        assert!(kuma_violations(&yaml).is_empty(), "{text}");
         assert_eq!(strict_fields(&yaml), [field], "{text}");
     }
 }

@@ -7,12 +7,12 @@ use torii_proto::kuma::mesh::v1alpha1::fault_injection::conf::{Abort, Delay, Res
 
 use super::bandwidth;
 use crate::validation::{
-    CANNOT_BE_EMPTY, TagRules, check_selector_list, envoy_duration, percentage,
+    CANNOT_BE_EMPTY, TagRules, check_envoy_duration, check_percentage, check_selector_list,
 };
 use crate::violation::Violations;
 
-const DESTINATIONS: TagRules<'static> = TagRules {
-    protocols: &["http", "http2", "grpc"],
+const DESTINATION_RULES: TagRules<'static> = TagRules {
+    allowed_protocols: &["http", "http2", "grpc"],
     ..TagRules::SELECTOR
 };
 
@@ -27,7 +27,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
     check_selector_list(
         "destinations",
         &spec.destinations,
-        DESTINATIONS,
+        DESTINATION_RULES,
         &mut violations,
     );
     check_conf(spec.conf.as_ref(), &mut violations);
@@ -45,13 +45,13 @@ fn check_conf(conf: Option<&Conf>, violations: &mut Violations) {
         violations.add("conf", "must have at least one of the faults configured");
     }
     if let Some(delay) = delay {
-        percentage("conf.delay.percentage", delay.percentage, violations);
+        check_percentage("conf.delay.percentage", delay.percentage, violations);
         if delay.value.is_none() {
             violations.add("conf.delay.value", CANNOT_BE_EMPTY);
         }
     }
     if let Some(abort) = abort {
-        percentage("conf.abort.percentage", abort.percentage, violations);
+        check_percentage("conf.abort.percentage", abort.percentage, violations);
         match abort.http_status {
             None => violations.add("conf.abort.httpStatus", CANNOT_BE_EMPTY),
             Some(status) if !has_reason_phrase(status) => {
@@ -61,7 +61,7 @@ fn check_conf(conf: Option<&Conf>, violations: &mut Violations) {
         }
     }
     if let Some(bandwidth) = bandwidth {
-        percentage(
+        check_percentage(
             "conf.responseBandwidth.percentage",
             bandwidth.percentage,
             violations,
@@ -105,7 +105,7 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
     let Some(conf) = &spec.conf else {
         return violations;
     };
-    envoy_duration(
+    check_envoy_duration(
         "conf.delay.value",
         conf.delay.as_ref().and_then(|delay| delay.value.as_ref()),
         1,
@@ -123,7 +123,7 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
         .as_ref()
         .and_then(|bandwidth| bandwidth.limit.as_deref());
     if limit.is_some_and(|limit| {
-        bandwidth::has_unit(limit) && bandwidth::kbps(limit).is_none_or(|kbps| kbps == 0)
+        bandwidth::has_unit(limit) && bandwidth::parse_kbps(limit).is_none_or(|kbps| kbps == 0)
     }) {
         violations.add(
             "conf.responseBandwidth.limit",

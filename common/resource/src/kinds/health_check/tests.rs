@@ -1,6 +1,6 @@
 //! Tests the rules of policies §4.4.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 fn conf(conf: &str) -> String {
     format!(
@@ -26,16 +26,16 @@ fn complete_checks_are_valid() {
         "initialJitter: 1s, intervalJitter: 1s, intervalJitterPercent: 10, healthyPanicThreshold: 12.5, failTrafficOnPanic: true, \
          eventLogPath: /tmp/log, alwaysLogHealthCheckFailures: true, noTrafficInterval: 60s, reuseConnection: false",
     ] {
-        assert!(kuma(&conf_with(extra)).is_empty(), "{extra}");
-        assert!(strict(&conf_with(extra)).is_empty(), "{extra}");
+        assert!(kuma_violations(&conf_with(extra)).is_empty(), "{extra}");
+        assert!(strict_violations(&conf_with(extra)).is_empty(), "{extra}");
     }
 }
 
 #[test]
 fn missing_fields_are_reported() {
-    assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
+    assert_eq!(kuma_violations(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(
-        kuma(&conf("conf: {}")),
+        kuma_violations(&conf("conf: {}")),
         [
             "conf.interval: cannot be empty",
             "conf.timeout: cannot be empty",
@@ -80,7 +80,7 @@ fn invalid_values_are_reported() {
 fn host_header_is_allowed() {
     let host =
         "http: {path: /, requestHeadersToAdd: [{header: {key: Host, value: shop.example.com}}]}";
-    assert!(strict(&conf_with(host)).is_empty());
+    assert!(strict_violations(&conf_with(host)).is_empty());
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn values_invalid_for_envoy_fail_only_strict_validation() {
             "conf.http.requestHeadersToAdd[0].header.key",
         ),
     ] {
-        assert!(kuma(&conf_with(extra)).is_empty(), "{extra}");
+        assert!(kuma_violations(&conf_with(extra)).is_empty(), "{extra}");
         assert_eq!(strict_fields(&conf_with(extra)), [field], "{extra}");
     }
 }

@@ -4,7 +4,9 @@ use torii_proto::kuma::mesh::v1alpha1::HealthCheck as Spec;
 use torii_proto::kuma::mesh::v1alpha1::health_check::Conf;
 use torii_proto::kuma::mesh::v1alpha1::health_check::conf::Http;
 
-use crate::validation::{CANNOT_BE_EMPTY, check_connection, positive_duration, required_duration};
+use crate::validation::{
+    CANNOT_BE_EMPTY, check_connection, check_positive_duration, check_required_duration,
+};
 use crate::violation::Violations;
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -18,8 +20,8 @@ pub(super) fn check(spec: &Spec) -> Violations {
 }
 
 fn check_conf(conf: &Conf, violations: &mut Violations) {
-    required_duration("conf.interval", conf.interval.as_ref(), violations);
-    required_duration("conf.timeout", conf.timeout.as_ref(), violations);
+    check_required_duration("conf.interval", conf.interval.as_ref(), violations);
+    check_required_duration("conf.timeout", conf.timeout.as_ref(), violations);
     for (field, threshold) in [
         ("conf.unhealthyThreshold", conf.unhealthy_threshold),
         ("conf.healthyThreshold", conf.healthy_threshold),
@@ -33,7 +35,7 @@ fn check_conf(conf: &Conf, violations: &mut Violations) {
         ("conf.intervalJitter", &conf.interval_jitter),
         ("conf.noTrafficInterval", &conf.no_traffic_interval),
     ] {
-        positive_duration(field, duration.as_ref(), violations);
+        check_positive_duration(field, duration.as_ref(), violations);
     }
     if conf
         .healthy_panic_threshold

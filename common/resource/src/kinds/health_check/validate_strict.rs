@@ -3,7 +3,7 @@
 use torii_proto::kuma::mesh::v1alpha1::HealthCheck as Spec;
 use torii_proto::kuma::mesh::v1alpha1::health_check::conf::{Http, Tcp};
 
-use crate::validation::{CANNOT_BE_EMPTY, envoy_duration, envoy_header, is_zero};
+use crate::validation::{CANNOT_BE_EMPTY, check_envoy_duration, check_envoy_header, is_zero};
 use crate::violation::Violations;
 
 /// Maximum number of headers that Envoy adds to a health check request.
@@ -23,7 +23,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
     ] {
         // Kuma's rules already reject zero.
         let duration = duration.as_ref().filter(|duration| !is_zero(duration));
-        envoy_duration(field, duration, 1, &mut violations);
+        check_envoy_duration(field, duration, 1, &mut violations);
     }
     if let Some(tcp) = &conf.tcp {
         check_tcp(tcp, &mut violations);
@@ -70,7 +70,7 @@ fn check_http(http: &Http, violations: &mut Violations) {
             if is_host && header.value.is_empty() {
                 violations.add(format!("{path}.value"), CANNOT_BE_EMPTY);
             }
-            envoy_header(
+            check_envoy_header(
                 format!("{path}.key"),
                 if is_host { "" } else { &header.key },
                 format!("{path}.value"),

@@ -28,7 +28,7 @@ const KEYS: [&str; 7] = [
     "envoy",
     "tls",
 ];
-const MODES: [&str; 3] = [MODE_MTLS, "providedTLS", MODE_DISABLED];
+const TLS_MODES: [&str; 3] = [MODE_MTLS, "providedTLS", MODE_DISABLED];
 const MODE_MTLS: &str = "activeMTLSBackend";
 const MODE_DISABLED: &str = "disabled";
 
@@ -38,26 +38,26 @@ struct Conf<'a> {
     path: &'a str,
     skip_mtls: Option<bool>,
     /// `tls.mode`, if `tls` is set.
-    tls: Option<&'a str>,
+    tls_mode: Option<&'a str>,
     has_tags: bool,
 }
 
 fn parse_conf(conf: Option<&Struct>) -> Result<Conf<'_>, String> {
-    let tls = proto_struct::object(conf, "tls")?;
-    let mode = match proto_struct::text(tls, "mode")? {
+    let tls = proto_struct::get_object(conf, "tls")?;
+    let mode = match proto_struct::get_str(tls, "mode")? {
         "" => MODE_MTLS,
-        mode if MODES.contains(&mode) => mode,
-        _ => return Err(format!("tls.mode: must be one of {}", MODES.join(", "))),
+        mode if TLS_MODES.contains(&mode) => mode,
+        _ => return Err(format!("tls.mode: must be one of {}", TLS_MODES.join(", "))),
     };
-    let tags = proto_struct::object(conf, "tags")?;
+    let tags = proto_struct::get_object(conf, "tags")?;
     for key in tags.iter().flat_map(|tags| tags.fields.keys()) {
-        proto_struct::text(tags, key)?;
+        proto_struct::get_str(tags, key)?;
     }
     Ok(Conf {
-        port: proto_struct::unsigned(conf, "port")?,
-        path: proto_struct::text(conf, "path")?,
-        skip_mtls: proto_struct::boolean(conf, "skipMTLS")?,
-        tls: tls.map(|_| mode),
+        port: proto_struct::get_u32(conf, "port")?,
+        path: proto_struct::get_str(conf, "path")?,
+        skip_mtls: proto_struct::get_bool(conf, "skipMTLS")?,
+        tls_mode: tls.map(|_| mode),
         has_tags: tags.is_some_and(|tags| !tags.fields.is_empty()),
     })
 }
@@ -66,8 +66,8 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
     let conf = backend.conf.as_ref();
     let (parsed, aggregate, envoy) = match (
         parse_conf(conf),
-        proto_struct::objects(conf, "aggregate"),
-        proto_struct::object(conf, "envoy"),
+        proto_struct::get_objects(conf, "aggregate"),
+        proto_struct::get_object(conf, "envoy"),
     ) {
         (Ok(parsed), Ok(aggregate), Ok(envoy)) => (parsed, aggregate, envoy),
         (Err(reason), ..) | (_, Err(reason), _) | (.., Err(reason)) => {
@@ -75,7 +75,7 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
             return;
         }
     };
-    let consistent = match (parsed.skip_mtls, parsed.tls) {
+    let consistent = match (parsed.skip_mtls, parsed.tls_mode) {
         (Some(skip), Some(mode)) => mode == if skip { MODE_DISABLED } else { MODE_MTLS },
         _ => true,
     };
@@ -86,7 +86,7 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
         );
         return;
     }
-    match proto_struct::text(envoy, "filterRegex") {
+    match proto_struct::get_str(envoy, "filterRegex") {
         Err(reason) => {
             violations.add(path, format!("envoy.{reason}"));
             return;
@@ -103,7 +103,7 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
     }
     let mut seen = BTreeSet::new();
     for (index, entry) in aggregate.iter().enumerate() {
-        match proto_struct::text(Some(entry), "name") {
+        match proto_struct::get_str(Some(entry), "name") {
             Err(reason) => violations.add(path, format!("aggregate[{index}].{reason}")),
             Ok(name) if !seen.insert(name) => violations.add(
                 format!("{path}.aggregate[{index}].name"),
@@ -126,13 +126,13 @@ pub(super) fn set_defaults(backend: &mut MetricsBackend) {
         .flat_map(|conf| conf.fields.clone())
         .filter(|(key, _)| KEYS.contains(&key.as_str()))
         .collect();
-    match (conf.tls, conf.skip_mtls) {
+    match (conf.tls_mode, conf.skip_mtls) {
         (None, Some(true)) => {
-            let mode = object([("mode", text(MODE_DISABLED))]);
+            let mode = struct_value([("mode", string_value(MODE_DISABLED))]);
             fields.insert("tls".to_owned(), mode);
         }
         (None, _) => {
-            fields.insert("tls".to_owned(), object([]));
+            fields.insert("tls".to_owned(), struct_value([]));
         }
         (Some("providedTLS"), Some(_)) => {
             fields.remove("skipMTLS");
@@ -144,24 +144,24 @@ pub(super) fn set_defaults(backend: &mut MetricsBackend) {
         fields.insert("port".to_owned(), Value { kind: Some(port) });
     }
     if conf.path.is_empty() {
-        fields.insert("path".to_owned(), text(DEFAULT_PATH));
+        fields.insert("path".to_owned(), string_value(DEFAULT_PATH));
     }
     if !conf.has_tags {
         fields.insert(
             "tags".to_owned(),
-            object([(SERVICE, text(DEFAULT_SERVICE))]),
+            struct_value([(SERVICE, string_value(DEFAULT_SERVICE))]),
         );
     }
     backend.conf = Some(Struct { fields });
 }
 
-fn text(value: &str) -> Value {
+fn string_value(value: &str) -> Value {
     Value {
         kind: Some(Kind::StringValue(value.to_owned())),
     }
 }
 
-fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
+fn struct_value<const N: usize>(fields: [(&str, Value); N]) -> Value {
     let fields = fields
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value))

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::Mesh;
 use crate::format::{proto_json, universal};
 use crate::kind::{AdmissionContext, Kind as _, Mode};
-use crate::kinds::test_util::{kuma, kuma_fields, strict};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_violations};
 use crate::registry;
 
 const NONE: [&str; 0] = [];
@@ -22,9 +22,9 @@ tracing: {backends: [{name: z, type: zipkin, sampling: 99.5, conf: {url: 'http:/
 metrics: {enabledBackend: p, backends: [{name: p, type: prometheus, conf: {skipMTLS: true, tls: {mode: disabled}, envoy: {filterRegex: 'a.*'}}}]}
 constraints: {dataplaneProxy: {requirements: [{tags: {kuma.io/zone: '*'}}]}}
 routing: {zoneEgress: true}";
-    for good in ["", full] {
-        assert_eq!(kuma(&mesh(good)), NONE, "{good}");
-        assert_eq!(strict(&mesh(good)), NONE, "{good}");
+    for valid in ["", full] {
+        assert_eq!(kuma_violations(&mesh(valid)), NONE, "{valid}");
+        assert_eq!(strict_violations(&mesh(valid)), NONE, "{valid}");
     }
 }
 
@@ -115,7 +115,7 @@ fn invalid_backends_are_reported_with_kuma_paths() {
 #[test]
 fn unknown_ca_type_is_rejected_with_kuma_message() {
     assert_eq!(
-        strict(&mesh("mtls: {backends: [{name: ca-1, type: nope}]}")),
+        strict_violations(&mesh("mtls: {backends: [{name: ca-1, type: nope}]}")),
         ["mtls.backends[0].type: could not find installed plugin for this type"]
     );
 }

@@ -40,11 +40,11 @@ pub(super) fn check(spec: &Spec) -> Violations {
         .routing
         .as_ref()
         .is_some_and(|routing| routing.zone_egress);
-    let mtls_on = spec
+    let mtls_enabled = spec
         .mtls
         .as_ref()
         .is_some_and(|mtls| !mtls.enabled_backend.is_empty());
-    if egress && !mtls_on {
+    if egress && !mtls_enabled {
         violations.add("mtls", "has to be enabled when zoneEgress is enabled");
     }
     violations
@@ -95,7 +95,7 @@ fn check_logging(logging: &Logging, violations: &mut Violations) {
 }
 
 fn check_logging_backend(path: &str, backend: &LoggingBackend, violations: &mut Violations) {
-    let (key, file) = match backend.r#type.as_str() {
+    let (key, is_file) = match backend.r#type.as_str() {
         "file" => ("path", true),
         "tcp" => ("address", false),
         _ => {
@@ -106,10 +106,10 @@ fn check_logging_backend(path: &str, backend: &LoggingBackend, violations: &mut 
             return;
         }
     };
-    match proto_struct::text(backend.conf.as_ref(), key) {
+    match proto_struct::get_str(backend.conf.as_ref(), key) {
         Err(reason) => violations.add(format!("{path}.config"), reason),
         Ok("") => violations.add(format!("{path}.config.{key}"), CANNOT_BE_EMPTY),
-        Ok(value) if !file && !is_host_port(value) => {
+        Ok(value) if !is_file && !is_host_port(value) => {
             violations.add(
                 format!("{path}.config.{key}"),
                 "has to be in format of HOST:PORT",
@@ -159,10 +159,10 @@ fn check_zipkin(
     violations: &mut Violations,
 ) -> Result<(), String> {
     let conf = backend.conf.as_ref();
-    let url = proto_struct::text(conf, "url")?;
-    let version = proto_struct::text(conf, "apiVersion")?;
-    proto_struct::boolean(conf, "traceId128bit")?;
-    proto_struct::boolean(conf, "sharedSpanContext")?;
+    let url = proto_struct::get_str(conf, "url")?;
+    let version = proto_struct::get_str(conf, "apiVersion")?;
+    proto_struct::get_bool(conf, "traceId128bit")?;
+    proto_struct::get_bool(conf, "sharedSpanContext")?;
     if !["", "httpJsonV1", "httpJson", "httpProto"].contains(&version) {
         violations.add(
             format!("{path}.config.apiVersion"),
@@ -181,9 +181,9 @@ fn check_datadog(
     violations: &mut Violations,
 ) -> Result<(), String> {
     let conf = backend.conf.as_ref();
-    let address = proto_struct::text(conf, "address")?;
-    let port = proto_struct::unsigned(conf, "port")?;
-    proto_struct::boolean(conf, "splitService")?;
+    let address = proto_struct::get_str(conf, "address")?;
+    let port = proto_struct::get_u32(conf, "port")?;
+    proto_struct::get_bool(conf, "splitService")?;
     if address.is_empty() {
         violations.add(format!("{path}.config.address"), CANNOT_BE_EMPTY);
     }
@@ -231,8 +231,8 @@ fn check_constraints(constraints: &Constraints, violations: &mut Violations) {
         return;
     };
     let tag_rules = TagRules {
-        selector: true,
-        at_least_one: true,
+        is_selector: true,
+        require_non_empty: true,
         ..TagRules::default()
     };
     let mut check = |list: &str, entries: &[Rules]| {

@@ -1,6 +1,6 @@
 //! Tests the rules of resources §3.8 and §3.12.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 const HEAD: &str = "type: MeshGateway\nname: edge\nselectors: [{match: {kuma.io/service: edge}}]\n";
 
@@ -23,21 +23,21 @@ conf:
   - {{port: 9001, protocol: TLS, tls: {{mode: PASSTHROUGH}}}}
   - {{port: 9002, protocol: HTTP, crossMesh: true, tls: {{}}}}"
     );
-    assert_eq!(kuma(&yaml), Vec::<String>::new());
-    assert_eq!(strict(&yaml), Vec::<String>::new());
+    assert_eq!(kuma_violations(&yaml), Vec::<String>::new());
+    assert_eq!(strict_violations(&yaml), Vec::<String>::new());
 }
 
 #[test]
 fn missing_fields_are_reported() {
     assert_eq!(
-        kuma("type: MeshGateway\nname: x"),
+        kuma_violations("type: MeshGateway\nname: x"),
         [
             "selectors: must have at least one element",
             "conf: cannot be empty"
         ]
     );
     assert_eq!(
-        kuma("type: MeshGateway\nname: x\nselectors: [{}]\nconf: {}"),
+        kuma_violations("type: MeshGateway\nname: x\nselectors: [{}]\nconf: {}"),
         [
             "selectors[0].match: must have at least one tag",
             "selectors[0].match: mandatory tag \"kuma.io/service\" is missing",
@@ -45,7 +45,7 @@ fn missing_fields_are_reported() {
         ]
     );
     assert_eq!(
-        kuma(&listeners("{}")),
+        kuma_violations(&listeners("{}")),
         [
             "conf.listeners[0].port: port must be in the range [1, 65535]",
             "conf.listeners[0].protocol: cannot be empty",
@@ -118,14 +118,18 @@ fn tls_rules_depend_on_protocol_and_mode() {
         ),
     ];
     for (listener, expected) in cases {
-        assert_eq!(kuma(&listeners(listener)), [expected], "{listener}");
+        assert_eq!(
+            kuma_violations(&listeners(listener)),
+            [expected],
+            "{listener}"
+        );
     }
 }
 
 #[test]
 fn listeners_on_same_port_must_agree() {
     assert_eq!(
-        kuma(&listeners(
+        kuma_violations(&listeners(
             "{port: 80, protocol: HTTP}, {port: 80, protocol: HTTP, hostname: '*'}"
         )),
         [
@@ -134,7 +138,7 @@ fn listeners_on_same_port_must_agree() {
         ]
     );
     assert_eq!(
-        kuma(&listeners(
+        kuma_violations(&listeners(
             "{port: 80, protocol: HTTP, hostname: a.com}, {port: 80, protocol: TCP, hostname: b.com}"
         )),
         [
@@ -161,7 +165,7 @@ fn cross_mesh_gateway_allows_one_selector() {
 selectors: [{match: {kuma.io/service: a}}, {match: {kuma.io/service: b}}]
 conf: {listeners: [{port: 1, protocol: HTTP, crossMesh: true}]}";
     assert_eq!(
-        kuma(yaml),
+        kuma_violations(yaml),
         ["selectors[1]: there can be at most one selector"]
     );
 }
@@ -182,7 +186,7 @@ fn unservable_gateways_fail_only_strict_validation() {
     ];
     for (listener, expected) in cases {
         assert_eq!(
-            kuma(&listeners(listener)),
+            kuma_violations(&listeners(listener)),
             Vec::<String>::new(),
             "{listener}"
         );
@@ -215,7 +219,11 @@ fn unservable_gateways_fail_only_strict_validation() {
         let yaml = listeners(&format!(
             "{{port: 1, protocol: HTTPS, tls: {{mode: TERMINATE, certificates: [{certificate}]}}}}"
         ));
-        assert_eq!(kuma(&yaml), Vec::<String>::new(), "{certificate}");
+        assert_eq!(
+            kuma_violations(&yaml),
+            Vec::<String>::new(),
+            "{certificate}"
+        );
         assert_eq!(strict_fields(&yaml), [expected], "{certificate}");
     }
 }
@@ -230,10 +238,10 @@ fn inline_certificate_must_be_valid_pem() {
         let yaml = listeners(&format!(
             "{{port: 1, protocol: HTTPS, tls: {{mode: TERMINATE, certificates: [{{inlineString: \"{pem}\"}}]}}}}"
         ));
-        strict(&yaml)
+        strict_violations(&yaml)
     };
-    let good = format!("a comment\n{key}{certificate}{certificate}");
-    assert_eq!(validate(&good), Vec::<String>::new());
+    let valid = format!("a comment\n{key}{certificate}{certificate}");
+    assert_eq!(validate(&valid), Vec::<String>::new());
     let cases = [
         (certificate.clone(), "exactly one private key"),
         (
@@ -271,7 +279,7 @@ fn duplicate_certificate_fails_only_strict_validation() {
     let yaml = listeners(
         "{port: 1, protocol: TLS, tls: {mode: TERMINATE, certificates: [{secret: a}, {secret: a}]}}",
     );
-    assert_eq!(kuma(&yaml), Vec::<String>::new());
+    assert_eq!(kuma_violations(&yaml), Vec::<String>::new());
     assert_eq!(
         strict_fields(&yaml),
         ["conf.listeners[0].tls.certificates[1]"]

@@ -10,26 +10,26 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 
 use crate::tags;
 use crate::validation::{
-    CANNOT_BE_EMPTY, TagRules, check_selectors, check_tags, hostname_error, port,
+    CANNOT_BE_EMPTY, TagRules, check_port, check_selectors, check_tags, hostname_error,
 };
 use crate::violation::Violations;
 
 /// Maximum number of certificates per listener: one per key type.
 const MAX_CERTIFICATES: usize = 2;
 
-/// Tag keys that gateways and listeners must not use.
-const RESERVED: TagRules<'static> = TagRules {
-    selector: true,
-    at_least_one: false,
-    service: false,
-    reserved: &[
+/// Rules for the tags of gateways and listeners, which must not use the reserved keys.
+const GATEWAY_TAG_RULES: TagRules<'static> = TagRules {
+    is_selector: true,
+    require_non_empty: false,
+    require_service: false,
+    reserved_keys: &[
         tags::EXTERNAL_SERVICE,
         tags::PROTOCOL,
         tags::SERVICE,
         tags::ZONE,
     ],
     only_service: false,
-    protocols: &[],
+    allowed_protocols: &[],
 };
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -47,7 +47,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
             );
         }
     }
-    check_tags("tags", &spec.tags, RESERVED, &mut violations);
+    check_tags("tags", &spec.tags, GATEWAY_TAG_RULES, &mut violations);
     if spec.conf.is_none() {
         violations.add("conf", CANNOT_BE_EMPTY);
         return violations;
@@ -56,14 +56,14 @@ pub(super) fn check(spec: &Spec) -> Violations {
         violations.add("conf.listeners", CANNOT_BE_EMPTY);
     }
     for (index, listener) in listeners.iter().enumerate() {
-        check_listener(&path(index), listener, &mut violations);
+        check_listener(&listener_path(index), listener, &mut violations);
     }
     check_ports(listeners, &mut violations);
     violations
 }
 
 /// Returns the field path of a listener.
-pub(super) fn path(index: usize) -> String {
+pub(super) fn listener_path(index: usize) -> String {
     format!("conf.listeners[{index}]")
 }
 
@@ -73,7 +73,7 @@ fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) 
     {
         violations.add(format!("{path}.hostname"), reason);
     }
-    port(format!("{path}.port"), listener.port, violations);
+    check_port(format!("{path}.port"), listener.port, violations);
     let https = listener.protocol == i32::from(Protocol::Https);
     if listener.protocol == i32::from(Protocol::None) {
         violations.add(format!("{path}.protocol"), CANNOT_BE_EMPTY);
@@ -98,7 +98,7 @@ fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) 
     check_tags(
         &format!("{path}.tags"),
         &listener.tags,
-        RESERVED,
+        GATEWAY_TAG_RULES,
         violations,
     );
 }
@@ -144,26 +144,29 @@ fn check_ports(listeners: &[Listener], violations: &mut Violations) {
             .collect();
         let limits: BTreeSet<u32> = group
             .iter()
-            .map(|(_, listener)| limit(listener))
+            .map(|(_, listener)| connection_limit(listener))
             .filter(|limit| *limit != 0)
             .collect();
         for (index, listener) in group {
             if protocols.len() > 1 {
                 violations.add(
-                    path(*index),
+                    listener_path(*index),
                     "protocol conflicts with other listeners on this port",
                 );
             }
-            let same = group
+            let same_hostname_count = group
                 .iter()
-                .filter(|(_, other)| host(other) == host(listener))
+                .filter(|(_, other)| effective_hostname(other) == effective_hostname(listener))
                 .count();
-            if same > 1 {
-                violations.add(path(*index), "multiple listeners for hostname on this port");
-            }
-            if limits.len() > 1 && limit(listener) != 0 {
+            if same_hostname_count > 1 {
                 violations.add(
-                    format!("{}.resources.connectionLimit", path(*index)),
+                    listener_path(*index),
+                    "multiple listeners for hostname on this port",
+                );
+            }
+            if limits.len() > 1 && connection_limit(listener) != 0 {
+                violations.add(
+                    format!("{}.resources.connectionLimit", listener_path(*index)),
                     "conflicting values for this port",
                 );
             }
@@ -171,7 +174,7 @@ fn check_ports(listeners: &[Listener], violations: &mut Violations) {
     }
 }
 
-fn limit(listener: &Listener) -> u32 {
+fn connection_limit(listener: &Listener) -> u32 {
     listener
         .resources
         .as_ref()
@@ -179,7 +182,7 @@ fn limit(listener: &Listener) -> u32 {
 }
 
 /// An empty hostname is equivalent to `*`.
-fn host(listener: &Listener) -> &str {
+fn effective_hostname(listener: &Listener) -> &str {
     if listener.hostname.is_empty() {
         tags::ANY
     } else {

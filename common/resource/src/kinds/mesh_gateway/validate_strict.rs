@@ -12,7 +12,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 
-use super::validate::path;
+use super::validate::listener_path;
 use crate::validation::CANNOT_BE_EMPTY;
 use crate::violation::Violations;
 
@@ -30,14 +30,14 @@ pub(super) fn check(spec: &Spec) -> Violations {
     // port.
     let mut cross_mesh: BTreeMap<u32, bool> = BTreeMap::new();
     for (index, listener) in listeners.iter().enumerate() {
-        check_listener(&path(index), listener, &mut violations);
+        check_listener(&listener_path(index), listener, &mut violations);
         if *cross_mesh
             .entry(listener.port)
             .or_insert(listener.cross_mesh)
             != listener.cross_mesh
         {
             violations.add(
-                format!("{}.crossMesh", path(index)),
+                format!("{}.crossMesh", listener_path(index)),
                 "must be the same for all listeners on this port: use a separate port for the crossMesh listener",
             );
         }

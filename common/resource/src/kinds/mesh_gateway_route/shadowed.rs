@@ -30,11 +30,11 @@ pub(super) fn check(spec: &Spec) -> Violations {
     let ranks: Vec<&MatchRank> = matches.iter().map(|(rank, ..)| rank).collect();
     for (later, earlier) in find_shadowed(&ranks, |index| Some(matches[index].3)) {
         let (_, i, j, _) = matches[later];
-        let (_, rule, number, _) = matches[earlier];
+        let (_, earlier_rule, earlier_match, _) = matches[earlier];
         let explanation = ranks[later].explain_order(ranks[earlier]);
         let reason = format!(
             "can never match: it is shadowed by {}, which takes precedence: {}",
-            field(rule, number),
+            field(earlier_rule, earlier_match),
             explanation.unwrap_or("equal matches keep their document order")
         );
         violations.add(field(i, j), reason);

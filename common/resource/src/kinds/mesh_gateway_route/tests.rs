@@ -1,6 +1,6 @@
 //! Tests the rules of resources §3.9 and §3.12.
 
-use crate::kinds::test_util::{kuma, strict, strict_fields, warned_fields};
+use crate::kinds::test_util::{kuma_violations, strict_fields, strict_violations, warned_fields};
 
 const HEAD: &str =
     "type: MeshGatewayRoute\nname: r\nselectors: [{match: {kuma.io/service: edge}}]\n";
@@ -45,40 +45,40 @@ fn route_using_all_features_is_valid() {
     - matches: [{{path: {{value: /old}}}}]
       filters: [{{redirect: {{statusCode: 301, hostname: a.com, scheme: https, port: 443}}}}]"
     );
-    assert_eq!(kuma(&yaml), NONE);
-    assert_eq!(strict(&yaml), NONE);
+    assert_eq!(kuma_violations(&yaml), NONE);
+    assert_eq!(strict_violations(&yaml), NONE);
 }
 
 #[test]
 fn missing_fields_are_reported() {
     assert_eq!(
-        kuma("type: MeshGatewayRoute\nname: r"),
+        kuma_violations("type: MeshGatewayRoute\nname: r"),
         [
             "selectors: must have at least one element",
             "conf: cannot be empty"
         ]
     );
     assert_eq!(
-        kuma(&format!("{HEAD}conf: {{}}")),
+        kuma_violations(&format!("{HEAD}conf: {{}}")),
         ["conf: cannot be empty"]
     );
     assert_eq!(
-        kuma(&format!("{HEAD}conf: {{http: {{}}}}")),
+        kuma_violations(&format!("{HEAD}conf: {{http: {{}}}}")),
         ["conf.http.rules: cannot be empty"]
     );
     assert_eq!(
-        kuma(&rule("")),
+        kuma_violations(&rule("")),
         ["conf.http.rules[0].matches: cannot be empty"]
     );
     assert_eq!(
-        kuma(&rule("matches: [{}]")),
+        kuma_violations(&rule("matches: [{}]")),
         [
             "conf.http.rules[0].matches[0]: cannot be empty",
             "conf.http.rules[0].backends: cannot be empty",
         ]
     );
     assert_eq!(
-        kuma(&rule(
+        kuma_violations(&rule(
             "matches: [{method: GET}], backends: [{destination: {a: b}}]"
         )),
         ["conf.http.rules[0].backends[0]: mandatory tag \"kuma.io/service\" is missing"]
@@ -123,7 +123,7 @@ fn matches_are_validated_by_match_type() {
             .iter()
             .map(|text| format!("conf.http.rules[0].matches[0].{text}"))
             .collect();
-        assert_eq!(kuma(&matches(entry)), expected, "{entry}");
+        assert_eq!(kuma_violations(&matches(entry)), expected, "{entry}");
     }
 }
 
@@ -192,7 +192,7 @@ fn invalid_filters_are_reported_with_kuma_paths() {
             .iter()
             .map(|text| format!("conf.http.rules[0].{text}"))
             .collect();
-        assert_eq!(kuma(&filters(filter)), expected, "{filter}");
+        assert_eq!(kuma_violations(&filters(filter)), expected, "{filter}");
     }
 }
 
@@ -229,7 +229,7 @@ fn values_invalid_for_envoy_fail_only_strict_validation() {
         ),
     ];
     for (filter, expected) in cases {
-        assert_eq!(kuma(&filters(filter)), NONE, "{filter}");
+        assert_eq!(kuma_violations(&filters(filter)), NONE, "{filter}");
         assert_eq!(
             strict_fields(&filters(filter)),
             [format!("conf.http.rules[0].filters[0].{expected}")],
@@ -256,7 +256,7 @@ fn values_invalid_for_envoy_fail_only_strict_validation() {
         ),
     ];
     for (entry, expected) in cases {
-        assert_eq!(kuma(&matches(entry)), NONE, "{entry}");
+        assert_eq!(kuma_violations(&matches(entry)), NONE, "{entry}");
         assert_eq!(
             strict_fields(&matches(entry)),
             [format!("conf.http.rules[0].matches[0].{expected}")],
@@ -271,9 +271,9 @@ fn redirect_codes_are_limited_to_those_envoy_supports() {
         let yaml = rule(&format!(
             "matches: [{{method: GET}}], filters: [{{redirect: {{statusCode: {code}}}}}]"
         ));
-        assert_eq!(kuma(&yaml), NONE, "{code}");
+        assert_eq!(kuma_violations(&yaml), NONE, "{code}");
         assert_eq!(
-            strict(&yaml).is_empty(),
+            strict_violations(&yaml).is_empty(),
             [301, 302, 303, 307, 308].contains(&code),
             "{code}"
         );
@@ -287,16 +287,16 @@ fn hostnames_must_be_lowercase_domains() {
             "{HEAD}conf: {{http: {{hostnames: ['{name}'], rules: [{{matches: [{{method: GET}}], backends: [{{destination: {{kuma.io/service: b}}}}]}}]}}}}"
         )
     };
-    assert_eq!(strict(&route("a.com")), NONE);
+    assert_eq!(strict_violations(&route("a.com")), NONE);
     assert_eq!(
-        strict(&route("FOO.com")),
+        strict_violations(&route("FOO.com")),
         ["conf.http.hostnames[0]: invalid hostname: use lowercase"]
     );
     assert_eq!(
-        strict(&route("a.*.com")),
+        strict_violations(&route("a.*.com")),
         ["conf.http.hostnames[0]: invalid hostname"]
     );
-    assert_eq!(kuma(&route("FOO.com")), NONE);
+    assert_eq!(kuma_violations(&route("FOO.com")), NONE);
 }
 
 #[test]
@@ -315,7 +315,7 @@ fn tcp_routes_require_backends_with_service_tag() {
             &["conf.tcp.rules[0].backends"],
         ),
     ] {
-        assert_eq!(kuma(&tcp(rules)), NONE, "{rules}");
+        assert_eq!(kuma_violations(&tcp(rules)), NONE, "{rules}");
         assert_eq!(strict_fields(&tcp(rules)), expected, "{rules}");
     }
 }
@@ -329,27 +329,31 @@ fn replacement_must_be_valid_path() {
     };
     let rewrite = |path: &str| filters(&format!("{{rewrite: {path}}}"));
     let filter_field = |field: &str| format!("conf.http.rules[0].filters[0].{field}");
-    for good in [
+    for valid in [
         "{replaceFull: /a}",
         "{replaceFull: ''}",
         "{replaceFull: '/a?b=c'}",
     ] {
-        assert_eq!(strict(&rewrite(good)), NONE, "{good}");
+        assert_eq!(strict_violations(&rewrite(valid)), NONE, "{valid}");
     }
-    for (bad, field) in [
+    for (invalid, field) in [
         ("{replaceFull: a}", "replaceFull"),
         ("{replaceFull: '/a b'}", "replaceFull"),
         ("{replaceFull: \"/a\\nb\"}", "replaceFull"),
     ] {
-        let found = strict_fields(&rewrite(bad));
-        assert_eq!(found, [filter_field(&format!("rewrite.{field}"))], "{bad}");
-        let yaml = redirect(bad);
-        assert_eq!(kuma(&yaml), NONE, "{bad}");
+        let found = strict_fields(&rewrite(invalid));
+        assert_eq!(
+            found,
+            [filter_field(&format!("rewrite.{field}"))],
+            "{invalid}"
+        );
+        let yaml = redirect(invalid);
+        assert_eq!(kuma_violations(&yaml), NONE, "{invalid}");
         let found = strict_fields(&yaml);
         assert_eq!(
             found,
             [filter_field(&format!("redirect.path.{field}"))],
-            "{bad}"
+            "{invalid}"
         );
     }
     let long = format!("{{replaceFull: '/{}'}}", "a".repeat(16_384));
@@ -375,9 +379,9 @@ fn redirect_prefix_replacement_requires_prefix_match() {
         "{path: {match: PREFIX, value: /}}",
         "{replacePrefixMatch: /a}",
     );
-    assert_eq!(strict(&prefix), NONE);
+    assert_eq!(strict_violations(&prefix), NONE);
     let exact = redirect("{path: {value: /}}", "{replacePrefixMatch: /a}");
-    assert_eq!(kuma(&exact), NONE);
+    assert_eq!(kuma_violations(&exact), NONE);
     assert_eq!(strict_fields(&exact), filter_field("replacePrefixMatch"));
     let host = redirect("{method: GET}", "{hostToBackendHostname: true}");
     assert_eq!(strict_fields(&host), filter_field("hostToBackendHostname"));
@@ -391,7 +395,7 @@ fn values_too_long_for_envoy_fail_only_strict_validation() {
         (format!("{{name: a, value: {long}}}"), "value"),
     ] {
         let yaml = filters(&format!("{{responseHeader: {{set: [{edit}]}}}}"));
-        assert_eq!(kuma(&yaml), NONE);
+        assert_eq!(kuma_violations(&yaml), NONE);
         assert_eq!(
             strict_fields(&yaml),
             [format!(
@@ -403,7 +407,7 @@ fn values_too_long_for_envoy_fail_only_strict_validation() {
         "{{queryParameters: [{{name: {}, value: a}}]}}",
         "a".repeat(1_025)
     ));
-    assert_eq!(kuma(&yaml), NONE);
+    assert_eq!(kuma_violations(&yaml), NONE);
     assert_eq!(
         strict_fields(&yaml),
         ["conf.http.rules[0].matches[0].query_parameters[0].name"]

@@ -100,14 +100,14 @@ fn check_match(path: &str, entry: &Match, violations: &mut Violations) {
     }
     for (index, query) in entry.query_parameters.iter().enumerate() {
         let path = format!("{path}.query_parameters[{index}]");
-        require(format!("{path}.name"), &query.name, violations);
-        require(format!("{path}.value"), &query.value, violations);
+        require_non_empty(format!("{path}.name"), &query.name, violations);
+        require_non_empty(format!("{path}.value"), &query.value, violations);
     }
 }
 
 fn check_path(field: &str, value: &Path, violations: &mut Violations) {
     match path::MatchType::try_from(value.r#match) {
-        Ok(path::MatchType::Regex) => require(field.to_owned(), &value.value, violations),
+        Ok(path::MatchType::Regex) => require_non_empty(field.to_owned(), &value.value, violations),
         Ok(path::MatchType::Exact | path::MatchType::Prefix) if !value.value.starts_with('/') => {
             violations.add(field, "must be an absolute path");
         }
@@ -116,11 +116,11 @@ fn check_path(field: &str, value: &Path, violations: &mut Violations) {
 }
 
 fn check_header_match(path: &str, entry: &Header, violations: &mut Violations) {
-    require(format!("{path}.name"), &entry.name, violations);
+    require_non_empty(format!("{path}.name"), &entry.name, violations);
     let field = format!("{path}.value");
     match header::MatchType::try_from(entry.r#match) {
         Ok(header::MatchType::Exact | header::MatchType::Regex) => {
-            require(field, &entry.value, violations)
+            require_non_empty(field, &entry.value, violations)
         }
         Ok(header::MatchType::Absent | header::MatchType::Present) if !entry.value.is_empty() => {
             violations.add(field, "cannot be set");
@@ -180,8 +180,8 @@ fn check_request_header(
     let mut check = |list: &str, entries: &[header_filter::Header]| {
         for (index, entry) in entries.iter().enumerate() {
             let path = format!("{path}.{list}[{index}]");
-            require(format!("{path}.name"), &entry.name, violations);
-            require(format!("{path}.value"), &entry.value, violations);
+            require_non_empty(format!("{path}.name"), &entry.name, violations);
+            require_non_empty(format!("{path}.value"), &entry.value, violations);
             if host_rewrite && [":authority", "Host", "host"].contains(&entry.name.as_str()) {
                 violations.add(
                     path,
@@ -196,7 +196,7 @@ fn check_request_header(
     check("set", &headers.set);
     check("add", &headers.add);
     for (index, name) in headers.remove.iter().enumerate() {
-        require(format!("{path}.remove[{index}]"), name, violations);
+        require_non_empty(format!("{path}.remove[{index}]"), name, violations);
     }
 }
 
@@ -231,7 +231,7 @@ fn check_redirect(path: &str, redirect: &Redirect, violations: &mut Violations) 
     }
 }
 
-fn require(field: String, value: &str, violations: &mut Violations) {
+fn require_non_empty(field: String, value: &str, violations: &mut Violations) {
     if value.is_empty() {
         violations.add(field, CANNOT_BE_EMPTY);
     }

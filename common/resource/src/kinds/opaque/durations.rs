@@ -17,7 +17,7 @@ const FREE_FORM_SUFFIXES: [&str; 5] = ["body", "config", "labels", "tags", "valu
 /// Adds a violation for each invalid duration.
 pub(super) fn check(spec: &Map<String, Value>, violations: &mut Violations) {
     let mut path = Path::default();
-    path.field("spec");
+    path.push_field("spec");
     check_fields("spec", spec, &mut path, violations);
 }
 
@@ -28,10 +28,10 @@ fn check_fields(
     violations: &mut Violations,
 ) {
     for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
-        let parent_len = path.field(name);
+        let parent_len = path.push_field(name);
         if is_duration(parent, name) {
             let text = value.as_str().ok_or("a unit is missing");
-            if let Err(cause) = text.and_then(duration::nanoseconds) {
+            if let Err(cause) = text.and_then(duration::parse_nanos) {
                 let reason = format!("must be a duration such as 5s or 1h30m: {cause}");
                 violations.add(path.as_str(), reason);
             }
@@ -47,7 +47,7 @@ fn check_value(name: &str, value: &Value, path: &mut Path, violations: &mut Viol
         Value::Object(fields) => check_fields(name, fields, path, violations),
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                let parent_len = path.index(index);
+                let parent_len = path.push_index(index);
                 check_value(name, item, path, violations);
                 path.truncate(parent_len);
             }
@@ -68,12 +68,12 @@ fn ends_with_any(name: &str, suffixes: &[&str]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kinds::test_util::kuma;
+    use crate::kinds::test_util::kuma_violations;
 
     #[test]
     fn duration_requires_unit_and_tags_are_ignored() {
         let policy = |target: &str, conf: &str| {
-            kuma(&format!(
+            kuma_violations(&format!(
                 "type: MeshTimeout\nname: t\nspec: {{to: [{{targetRef: {target}, default: {conf}}}]}}"
             ))
         };

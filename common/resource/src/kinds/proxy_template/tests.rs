@@ -1,6 +1,6 @@
 //! Tests the rules of policies §4.5.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 const HEAD: &str =
     "type: ProxyTemplate\nname: t\nselectors: [{match: {kuma.io/service: edge}}]\nconf:\n";
@@ -36,9 +36,17 @@ fn complete_templates_are_valid() {
   - httpFilter: {{operation: addFirst, value: 'name: x'}}
   - virtualHost: {{match: {{routeConfigurationName: r}}, operation: patch, value: 'retryPolicy: {{retryOn: 5xx}}'}}"
     );
-    assert!(kuma(&yaml).is_empty(), "{:?}", kuma(&yaml));
-    assert!(strict(&yaml).is_empty(), "{:?}", strict(&yaml));
-    assert!(kuma("type: ProxyTemplate\nname: t").is_empty());
+    assert!(
+        kuma_violations(&yaml).is_empty(),
+        "{:?}",
+        kuma_violations(&yaml)
+    );
+    assert!(
+        strict_violations(&yaml).is_empty(),
+        "{:?}",
+        strict_violations(&yaml)
+    );
+    assert!(kuma_violations("type: ProxyTemplate\nname: t").is_empty());
 }
 
 #[test]
@@ -101,7 +109,7 @@ fn each_operation_validates_its_required_fields() {
         );
     }
     assert!(
-        kuma(&modification(
+        kuma_violations(&modification(
             "virtualHost: {operation: add, match: {}, value: 'name: a'}"
         ))
         .is_empty()
@@ -126,7 +134,7 @@ fn strict_validation_requires_envoy_messages() {
         ),
     ] {
         let yaml = modification(text);
-        assert!(kuma(&yaml).is_empty(), "{text}");
+        assert!(kuma_violations(&yaml).is_empty(), "{text}");
         assert_eq!(
             strict_fields(&yaml),
             [format!("conf.modifications[0]{field}")],

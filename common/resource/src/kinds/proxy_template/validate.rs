@@ -30,7 +30,7 @@ pub(super) const HTTP_FILTER: &str =
     "envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter";
 
 /// A uniform view of any type of modification.
-pub(super) struct Change<'a> {
+pub(super) struct ModificationView<'a> {
     /// JSON name of the oneof member.
     pub(super) member: &'static str,
     /// Full name of the Envoy message in `value`.
@@ -38,11 +38,11 @@ pub(super) struct Change<'a> {
     pub(super) operation: &'a str,
     pub(super) value: &'a str,
     has_match: bool,
-    name: &'a str,
+    match_name: &'a str,
     is_filter: bool,
 }
 
-impl<'a> Change<'a> {
+impl<'a> ModificationView<'a> {
     pub(super) fn from_modification(modification: &'a Modifications) -> Option<Self> {
         macro_rules! change {
             ($entry:expr, $member:expr, $message:expr, $filter:expr) => {
@@ -52,7 +52,7 @@ impl<'a> Change<'a> {
                     operation: &$entry.operation,
                     value: &$entry.value,
                     has_match: $entry.r#match.is_some(),
-                    name: $entry
+                    match_name: $entry
                         .r#match
                         .as_ref()
                         .map_or("", |found| found.name.as_str()),
@@ -146,29 +146,29 @@ fn check_conf(conf: &Conf, violations: &mut Violations) {
     }
     for (index, modification) in conf.modifications.iter().enumerate() {
         // Only strict validation rejects a modification without a member.
-        if let Some(change) = Change::from_modification(modification) {
-            let path = format!("conf.modifications[{index}].{}", change.member);
-            check_change(&path, &change, violations);
+        if let Some(view) = ModificationView::from_modification(modification) {
+            let path = format!("conf.modifications[{index}].{}", view.member);
+            check_modification(&path, &view, violations);
         }
     }
 }
 
-fn check_change(path: &str, change: &Change<'_>, violations: &mut Violations) {
-    match change.operation {
-        "add" if change.member == "virtualHost" && !change.name.is_empty() => {
+fn check_modification(path: &str, view: &ModificationView<'_>, violations: &mut Violations) {
+    match view.operation {
+        "add" if view.member == "virtualHost" && !view.match_name.is_empty() => {
             violations.add(format!("{path}.match.name"), "cannot be defined");
         }
-        "add" if !change.is_filter && change.member != "virtualHost" && change.has_match => {
+        "add" if !view.is_filter && view.member != "virtualHost" && view.has_match => {
             violations.add(format!("{path}.match"), "cannot be defined");
         }
-        "addBefore" | "addAfter" | "patch" if change.is_filter && change.name.is_empty() => {
+        "addBefore" | "addAfter" | "patch" if view.is_filter && view.match_name.is_empty() => {
             violations.add(
                 format!("{path}.match.name"),
                 "cannot be empty. You need to pick a filter",
             );
         }
-        operation if !change.operations().contains(&operation) => {
-            let available: Vec<_> = change
+        operation if !view.operations().contains(&operation) => {
+            let available: Vec<_> = view
                 .operations()
                 .iter()
                 .map(|operation| format!("{operation:?}"))
@@ -183,15 +183,15 @@ fn check_change(path: &str, change: &Change<'_>, violations: &mut Violations) {
         }
         _ => {}
     }
-    if change.has_value() {
-        check_document(format!("{path}.value"), change.value, violations);
+    if view.has_value() {
+        check_document(format!("{path}.value"), view.value, violations);
     }
 }
 
 fn check_document(field: String, text: &str, violations: &mut Violations) {
     if text.trim().is_empty() {
         violations.add(field, CANNOT_BE_EMPTY);
-    } else if let Err(reason) = envoy::document(text) {
+    } else if let Err(reason) = envoy::parse_document(text) {
         violations.add(
             field,
             format!("native Envoy resource is not valid: {reason}"),

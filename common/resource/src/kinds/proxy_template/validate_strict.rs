@@ -3,7 +3,7 @@
 
 use torii_proto::kuma::mesh::v1alpha1::ProxyTemplate as Spec;
 
-use super::validate::Change;
+use super::validate::ModificationView;
 use crate::format::envoy;
 use crate::violation::Violations;
 
@@ -13,10 +13,10 @@ pub(super) fn check(spec: &Spec) -> Violations {
         return violations;
     };
     for (index, resource) in conf.resources.iter().enumerate() {
-        if envoy::document(&resource.resource).is_err() {
+        if envoy::parse_document(&resource.resource).is_err() {
             continue;
         }
-        if let Err(reason) = envoy::resource(&resource.resource) {
+        if let Err(reason) = envoy::parse_resource(&resource.resource) {
             violations.add(
                 format!("conf.resources[{index}].resource"),
                 format!("invalid Envoy resource: {reason}"),
@@ -25,20 +25,20 @@ pub(super) fn check(spec: &Spec) -> Violations {
     }
     for (index, modification) in conf.modifications.iter().enumerate() {
         let path = format!("conf.modifications[{index}]");
-        let Some(change) = Change::from_modification(modification) else {
+        let Some(view) = ModificationView::from_modification(modification) else {
             violations.add(
                 path,
                 "must have one of cluster, listener, networkFilter, httpFilter, virtualHost",
             );
             continue;
         };
-        if !change.has_value() || envoy::document(change.value).is_err() {
+        if !view.has_value() || envoy::parse_document(view.value).is_err() {
             continue;
         }
-        if let Err(reason) = envoy::message(change.message, change.value) {
+        if let Err(reason) = envoy::parse_message(view.message, view.value) {
             violations.add(
-                format!("{path}.{}.value", change.member),
-                format!("invalid {}: {reason}", change.message),
+                format!("{path}.{}.value", view.member),
+                format!("invalid {}: {reason}", view.message),
             );
         }
     }

@@ -3,7 +3,7 @@
 use torii_proto::kuma::mesh::v1alpha1::{RateLimit as Spec, Selector};
 
 use crate::kinds::RateLimit;
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 fn conf(conf: &str) -> String {
     format!(
@@ -14,14 +14,14 @@ destinations: [{{match: {{version: '2'}}}}]\n{conf}"
 
 #[test]
 fn complete_limits_are_valid() {
-    for good in [
+    for valid in [
         "conf: {}",
         "conf: {http: {requests: 1, interval: 50ms}}",
         "conf: {http: {requests: 5, interval: 10s, onRateLimit: {status: 423, headers: [{key: x-a, value: '5%', append: true}]}}}",
         "conf: {http: {requests: 5, interval: 10s, onRateLimit: {status: 0}}}",
     ] {
-        assert!(kuma(&conf(good)).is_empty(), "{good}");
-        assert!(strict(&conf(good)).is_empty(), "{good}");
+        assert!(kuma_violations(&conf(valid)).is_empty(), "{valid}");
+        assert!(strict_violations(&conf(valid)).is_empty(), "{valid}");
     }
 }
 
@@ -61,14 +61,14 @@ fn values_invalid_for_envoy_fail_only_strict_validation() {
         ),
     ] {
         let yaml = conf(&format!("conf: {{http: {{requests: 1, {text}}}}}"));
-        assert!(kuma(&yaml).is_empty(), "{text}");
+        assert!(kuma_violations(&yaml).is_empty(), "{text}");
         assert_eq!(strict_fields(&yaml), [field], "{text}");
     }
     let headers = "{key: a, value: b}, ".repeat(11);
     let yaml = conf(&format!(
         "conf: {{http: {{requests: 1, interval: 1s, onRateLimit: {{headers: [{headers}]}}}}}}"
     ));
-    assert!(kuma(&yaml).is_empty());
+    assert!(kuma_violations(&yaml).is_empty());
     assert_eq!(strict_fields(&yaml), ["conf.http.onRateLimit.headers"]);
 }
 

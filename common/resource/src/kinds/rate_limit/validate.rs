@@ -5,7 +5,9 @@ use torii_proto::envoy::r#type::v3::StatusCode;
 use torii_proto::kuma::mesh::v1alpha1::RateLimit as Spec;
 use torii_proto::kuma::mesh::v1alpha1::rate_limit::conf::Http;
 
-use crate::validation::{CANNOT_BE_EMPTY, check_connection_any_tags, envoy_duration, envoy_header};
+use crate::validation::{
+    CANNOT_BE_EMPTY, check_connection_any_tags, check_envoy_duration, check_envoy_header,
+};
 use crate::violation::Violations;
 
 /// Envoy's minimum token bucket fill interval, in milliseconds (gateway-xds §11.2).
@@ -55,7 +57,7 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
     let Some(http) = spec.conf.as_ref().and_then(|conf| conf.http.as_ref()) else {
         return violations;
     };
-    envoy_duration(
+    check_envoy_duration(
         "conf.http.interval",
         http.interval.as_ref(),
         MIN_INTERVAL_MS,
@@ -64,7 +66,7 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
     let Some(on_limit) = &http.on_rate_limit else {
         return violations;
     };
-    // Zero means unset.
+    // Zero means unset. It is accepted because Envoy's `StatusCode` defines it as `Empty`.
     if on_limit
         .status
         .is_some_and(|status| !is_envoy_status(status))
@@ -82,7 +84,7 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
     }
     for (index, header) in on_limit.headers.iter().enumerate() {
         let path = format!("conf.http.onRateLimit.headers[{index}]");
-        envoy_header(
+        check_envoy_header(
             format!("{path}.key"),
             &header.key,
             format!("{path}.value"),

@@ -1,6 +1,6 @@
 //! Tests the rules of policies §4.7 and gateway-xds §11.2.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 fn conf(conf: &str) -> String {
     format!(
@@ -23,16 +23,24 @@ fn complete_retry_is_valid() {
   grpc: {retryOn: [cancelled, deadline_exceeded], numRetries: 1, backOff: {baseInterval: 1s, maxInterval: 1s}}
   tcp: {maxConnectAttempts: 3}",
     );
-    assert!(kuma(&yaml).is_empty(), "{:?}", kuma(&yaml));
-    assert!(strict(&yaml).is_empty(), "{:?}", strict(&yaml));
+    assert!(
+        kuma_violations(&yaml).is_empty(),
+        "{:?}",
+        kuma_violations(&yaml)
+    );
+    assert!(
+        strict_violations(&yaml).is_empty(),
+        "{:?}",
+        strict_violations(&yaml)
+    );
 }
 
 #[test]
 fn missing_fields_are_reported() {
-    assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
+    assert_eq!(kuma_violations(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(kuma_fields(&conf("conf: {}")), ["conf"]);
     assert_eq!(
-        kuma(&conf(
+        kuma_violations(&conf(
             "conf: {http: {}, grpc: {}, tcp: {maxConnectAttempts: 0}}"
         )),
         [
@@ -69,7 +77,7 @@ fn backoff_must_be_positive_and_retries_can_be_disabled() {
 #[test]
 fn invalid_conditions_and_methods_are_rejected() {
     assert_eq!(
-        kuma(&conf(
+        kuma_violations(&conf(
             "conf: {http: {retriableMethods: [GET, NONE], retryOn: [reset, retriable_status_codes]}, \
              grpc: {retryOn: [unavailable, cancelled, unavailable, cancelled, unavailable, internal]}}"
         )),
@@ -96,7 +104,7 @@ fn values_invalid_for_envoy_fail_only_strict_validation() {
             ("{retryOn: [77]}", "retryOn[0]"),
         ] {
             let yaml = conf(&format!("conf: {{{section}: {text}}}"));
-            assert!(kuma(&yaml).is_empty(), "{text}");
+            assert!(kuma_violations(&yaml).is_empty(), "{text}");
             assert_eq!(strict_fields(&yaml), [path(field)], "{text}");
         }
     }

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use torii_proto::kuma::mesh::v1alpha1::retry::conf::{BackOff, Grpc, Http, grpc};
 use torii_proto::kuma::mesh::v1alpha1::{HttpMethod, HttpRetryOn, Retry as Spec};
 
-use crate::validation::{CANNOT_BE_EMPTY, check_connection, positive_duration, required_duration};
+use crate::validation::{
+    CANNOT_BE_EMPTY, check_connection, check_positive_duration, check_required_duration,
+};
 use crate::violation::Violations;
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -98,18 +100,18 @@ fn check_back_off(path: &str, back_off: Option<&BackOff>, violations: &mut Viola
     let Some(back_off) = back_off else {
         return;
     };
-    let mut base = Violations::new();
-    required_duration(
+    let mut base_violations = Violations::new();
+    check_required_duration(
         format!("{path}.backOff.baseInterval"),
         back_off.base_interval.as_ref(),
-        &mut base,
+        &mut base_violations,
     );
-    if base.is_empty() {
-        positive_duration(
+    if base_violations.is_empty() {
+        check_positive_duration(
             format!("{path}.backOff.maxInterval"),
             back_off.max_interval.as_ref(),
             violations,
         );
     }
-    violations.extend(base);
+    violations.extend(base_violations);
 }

@@ -4,7 +4,7 @@ use prost_types::Duration;
 use torii_proto::kuma::mesh::v1alpha1::retry::conf::{BackOff, grpc};
 use torii_proto::kuma::mesh::v1alpha1::{HttpMethod, HttpRetryOn, Retry as Spec};
 
-use crate::validation::{envoy_duration, is_zero};
+use crate::validation::{check_envoy_duration, is_zero};
 use crate::violation::Violations;
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -82,7 +82,7 @@ fn check_durations(
     violations: &mut Violations,
 ) {
     let nonzero = |duration: Option<Duration>| duration.filter(|duration| !is_zero(duration));
-    envoy_duration(
+    check_envoy_duration(
         format!("{path}.perTryTimeout"),
         nonzero(per_try.copied()).as_ref(),
         1,
@@ -90,13 +90,13 @@ fn check_durations(
     );
     let base = nonzero(back_off.and_then(|back_off| back_off.base_interval));
     let max = nonzero(back_off.and_then(|back_off| back_off.max_interval));
-    envoy_duration(
+    check_envoy_duration(
         format!("{path}.backOff.baseInterval"),
         base.as_ref(),
         1,
         violations,
     );
-    envoy_duration(
+    check_envoy_duration(
         format!("{path}.backOff.maxInterval"),
         max.as_ref(),
         1,

@@ -57,8 +57,12 @@ fn check_match(path: &str, http_match: Option<&Match>, violations: &mut Violatio
 fn check_matcher(path: &str, matcher: &StringMatcher, violations: &mut Violations) {
     match &matcher.matcher_type {
         None => violations.add(path, "must have one of prefix, exact, regex"),
-        Some(MatcherType::Prefix(text)) => require(format!("{path}.prefix"), text, violations),
-        Some(MatcherType::Regex(text)) => require(format!("{path}.regex"), text, violations),
+        Some(MatcherType::Prefix(text)) => {
+            require_non_empty(format!("{path}.prefix"), text, violations)
+        }
+        Some(MatcherType::Regex(text)) => {
+            require_non_empty(format!("{path}.regex"), text, violations)
+        }
         Some(MatcherType::Exact(_)) => {}
     }
 }
@@ -85,7 +89,7 @@ fn check_path(path: &str, value: &Path, has_prefix: bool, violations: &mut Viola
         None => violations.add(path, "must have one of rewritePrefix, regex"),
         Some(path::Type::RewritePrefix(text)) => {
             let field = format!("{path}.rewritePrefix");
-            require(field.clone(), text, violations);
+            require_non_empty(field.clone(), text, violations);
             if !has_prefix {
                 violations.add(
                     field,
@@ -102,7 +106,9 @@ fn check_path(path: &str, value: &Path, has_prefix: bool, violations: &mut Viola
 fn check_host(path: &str, value: &Host, violations: &mut Violations) {
     match &value.r#type {
         None => violations.add(path, "must have one of value, fromPath"),
-        Some(host::Type::Value(text)) => require(format!("{path}.value"), text, violations),
+        Some(host::Type::Value(text)) => {
+            require_non_empty(format!("{path}.value"), text, violations)
+        }
         Some(host::Type::FromPath(regex)) => {
             check_regex(&format!("{path}.fromPath"), regex, violations);
         }
@@ -110,8 +116,8 @@ fn check_host(path: &str, value: &Host, violations: &mut Violations) {
 }
 
 fn check_regex(path: &str, regex: &RegexReplace, violations: &mut Violations) {
-    require(format!("{path}.pattern"), &regex.pattern, violations);
-    require(
+    require_non_empty(format!("{path}.pattern"), &regex.pattern, violations);
+    require_non_empty(
         format!("{path}.substitution"),
         &regex.substitution,
         violations,
@@ -122,7 +128,7 @@ fn check_headers(path: &str, headers: &Headers, violations: &mut Violations) {
     for (index, header) in headers.add.iter().enumerate() {
         let path = format!("{path}.add[{index}]");
         check_name(format!("{path}.name"), &header.name, violations);
-        require(format!("{path}.value"), &header.value, violations);
+        require_non_empty(format!("{path}.value"), &header.value, violations);
     }
     for (index, header) in headers.remove.iter().enumerate() {
         check_name(
@@ -144,7 +150,7 @@ fn check_name(field: String, name: &str, violations: &mut Violations) {
     }
 }
 
-fn require(field: String, value: &str, violations: &mut Violations) {
+fn require_non_empty(field: String, value: &str, violations: &mut Violations) {
     if value.is_empty() {
         violations.add(field, CANNOT_BE_EMPTY);
     }

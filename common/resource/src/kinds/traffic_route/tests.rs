@@ -1,6 +1,6 @@
 //! Tests the rules of policies §4.9.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, strict_violations};
 
 fn conf(conf: &str) -> String {
     format!(
@@ -18,26 +18,30 @@ fn http(item: &str) -> String {
 
 #[test]
 fn complete_routes_are_valid() {
-    for good in [
+    for valid in [
         "conf: {destination: {kuma.io/service: '*'}, loadBalancer: {roundRobin: {}}}",
         "conf: {split: [{weight: 90, destination: {kuma.io/service: a, v: '1'}}, {weight: 0, destination: {kuma.io/service: b}}], \
          loadBalancer: {ringHash: {hashFunction: XX_HASH, minRingSize: 1, maxRingSize: '18446744073709551615'}}}",
     ] {
-        assert!(kuma(&conf(good)).is_empty(), "{good}");
-        assert!(strict(&conf(good)).is_empty(), "{good}");
+        assert!(kuma_violations(&conf(valid)).is_empty(), "{valid}");
+        assert!(strict_violations(&conf(valid)).is_empty(), "{valid}");
     }
     let yaml = http(
         "match: {method: {exact: ''}, path: {prefix: /a}, headers: {x: {regex: 'a+'}}}, \
          modify: {path: {rewritePrefix: /b}, host: {fromPath: {pattern: 'a', substitution: b}}, \
          requestHeaders: {add: [{name: x, value: y, append: true}], remove: [{name: z}]}, responseHeaders: {}}",
     );
-    assert!(kuma(&yaml).is_empty(), "{:?}", kuma(&yaml));
-    assert!(strict(&yaml).is_empty());
+    assert!(
+        kuma_violations(&yaml).is_empty(),
+        "{:?}",
+        kuma_violations(&yaml)
+    );
+    assert!(strict_violations(&yaml).is_empty());
 }
 
 #[test]
 fn exactly_one_valid_target_is_required() {
-    assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
+    assert_eq!(kuma_violations(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(kuma_fields(&conf("conf: {}")), ["conf"]);
     assert_eq!(
         kuma_fields(&conf(
@@ -127,7 +131,7 @@ fn values_invalid_for_envoy_fail_only_strict_validation() {
             "modify.responseHeaders.remove[0].name",
         ),
     ] {
-        assert!(kuma(&http(item)).is_empty(), "{item}");
+        assert!(kuma_violations(&http(item)).is_empty(), "{item}");
         assert_eq!(
             strict_fields(&http(item)),
             [format!("conf.http[0].{field}")],

@@ -9,7 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::modify::{
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::{Http, Split};
 
 use crate::re2;
-use crate::validation::envoy_header;
+use crate::validation::check_envoy_header;
 use crate::violation::Violations;
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -95,7 +95,7 @@ fn check_headers(path: &str, headers: &Headers, violations: &mut Violations) {
             ""
         };
         let path = format!("{path}.add[{index}]");
-        envoy_header(
+        check_envoy_header(
             format!("{path}.name"),
             name,
             format!("{path}.value"),
@@ -106,7 +106,7 @@ fn check_headers(path: &str, headers: &Headers, violations: &mut Violations) {
     for (index, header) in headers.remove.iter().enumerate() {
         if needs_check(&header.name) {
             let field = format!("{path}.remove[{index}].name");
-            envoy_header(field, &header.name, "", "", violations);
+            check_envoy_header(field, &header.name, "", "", violations);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the rules of policies §4.13.
 
 use crate::kinds::HostnameError;
-use crate::kinds::test_util::{kuma, kuma_fields, strict};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_violations};
 
 fn conf(conf: &str) -> String {
     format!("type: VirtualOutbound\nname: v\nselectors: [{{match: {{v: '*'}}}}]\n{conf}")
@@ -19,14 +19,18 @@ fn templates_with_declared_parameters_are_valid() {
         let yaml = conf(&format!(
             "conf: {{host: {host}, port: {port}, parameters: [{SERVICE}, {{name: v}}]}}"
         ));
-        assert!(kuma(&yaml).is_empty(), "{host}: {:?}", kuma(&yaml));
-        assert!(strict(&yaml).is_empty(), "{host}");
+        assert!(
+            kuma_violations(&yaml).is_empty(),
+            "{host}: {:?}",
+            kuma_violations(&yaml)
+        );
+        assert!(strict_violations(&yaml).is_empty(), "{host}");
     }
 }
 
 #[test]
 fn missing_and_invalid_fields_are_reported() {
-    assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
+    assert_eq!(kuma_violations(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(
         kuma_fields(&conf("conf: {}")),
         ["conf.parameters", "conf.host", "conf.port"]
@@ -151,7 +155,7 @@ fn undeclared_parameter_is_reported() {
     let yaml = conf(&format!(
         "conf: {{host: '{{{{.nope}}}}.mesh', port: '{{{{.port}}}}', parameters: [{SERVICE}]}}"
     ));
-    let violations = kuma(&yaml);
+    let violations = kuma_violations(&yaml);
     assert!(
         violations[0].starts_with("conf.host: uses {{.nope}}"),
         "{violations:?}"

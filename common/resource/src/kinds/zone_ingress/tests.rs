@@ -1,6 +1,6 @@
 //! Tests the rules of resources §3.6.
 
-use crate::kinds::test_util::{kuma, kuma_fields, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields};
 
 const NONE: [&str; 0] = [];
 
@@ -10,14 +10,14 @@ fn ingress(networking: &str) -> String {
 
 #[test]
 fn ingress_is_valid_with_or_without_advertised_address() {
-    for good in [
+    for valid in [
         "address: 10.0.0.1, port: 10001",
         "address: ingress.internal, port: 10001, advertisedAddress: 203.0.113.7, advertisedPort: 443, admin: {port: 9901}",
         "address: 10.0.0.1, port: 9901, admin: {port: 9901}",
     ] {
-        let yaml = ingress(good);
-        assert_eq!(kuma(&yaml), NONE, "{good}");
-        assert_eq!(strict_fields(&yaml), NONE, "{good}");
+        let yaml = ingress(valid);
+        assert_eq!(kuma_violations(&yaml), NONE, "{valid}");
+        assert_eq!(strict_fields(&yaml), NONE, "{valid}");
     }
 }
 
@@ -61,13 +61,13 @@ fn invalid_fields_are_reported_with_kuma_paths() {
             .iter()
             .all(|field| field == "availableService[1].tags")
     );
-    assert!(!kuma(&yaml).is_empty());
+    assert!(!kuma_violations(&yaml).is_empty());
 }
 
 #[test]
 fn missing_address_fails_only_strict_validation() {
     let yaml = ingress("port: 1");
-    assert_eq!(kuma(&yaml), NONE);
+    assert_eq!(kuma_violations(&yaml), NONE);
     assert_eq!(strict_fields(&yaml), ["networking.address"]);
 }
 
@@ -78,16 +78,16 @@ fn advertised_address_must_be_reachable() {
             "address: '{address}', port: 1, advertisedAddress: '{advertised}', advertisedPort: 1"
         )))
     };
-    for (address, good) in [
+    for (address, valid) in [
         ("10.0.0.1", "203.0.113.7"),
         ("10.0.0.1", "ingress.example.com"),
         ("127.0.1.1", "127.0.1.1"),
         ("fd00::1", "fd00::1"),
         ("240.10.0.7", "240.10.0.8"),
     ] {
-        assert_eq!(check(address, good), NONE, "{good}");
+        assert_eq!(check(address, valid), NONE, "{valid}");
     }
-    for bad in [
+    for invalid in [
         "127.0.0.1",
         "::1",
         "::ffff:127.0.0.1",
@@ -97,9 +97,9 @@ fn advertised_address_must_be_reachable() {
         "240.1.2.3",
     ] {
         assert_eq!(
-            check("10.0.0.1", bad),
+            check("10.0.0.1", invalid),
             ["networking.advertisedAddress"],
-            "{bad}"
+            "{invalid}"
         );
     }
 }

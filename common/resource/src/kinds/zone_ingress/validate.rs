@@ -4,7 +4,9 @@
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as Spec;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::Networking;
 
-use crate::validation::{TagRules, check_admin_port, check_optional_address, check_tags, port};
+use crate::validation::{
+    TagRules, check_admin_port, check_optional_address, check_port, check_tags,
+};
 use crate::violation::Violations;
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -47,9 +49,9 @@ fn check_networking(networking: &Networking, violations: &mut Violations) {
         &networking.advertised_address,
         violations,
     );
-    port("networking.port", networking.port, violations);
+    check_port("networking.port", networking.port, violations);
     if networking.advertised_port != 0 {
-        port(
+        check_port(
             "networking.advertisedPort",
             networking.advertised_port,
             violations,

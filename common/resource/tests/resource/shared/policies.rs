@@ -82,7 +82,7 @@ fn repository_spec(kind: &str) -> Value {
         .find(|resource| resource.key.kind.as_str() == kind)
         .unwrap_or_else(|| panic!("{kind} has no example in deploy/examples/policies"));
     let entry = registry::by_name(kind).unwrap();
-    Value::Object(spec::fields(entry, &example.spec).unwrap())
+    Value::Object(spec::decode_fields(entry, &example.spec).unwrap())
 }
 
 fn external_service() -> Value {

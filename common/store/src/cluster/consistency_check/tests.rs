@@ -59,16 +59,16 @@ impl Messages for FakePeers {
 #[tokio::test]
 async fn leader_detects_and_reports_inconsistent_replica() {
     let watch_hub = WatchHub::new(RetentionLimits {
-        batches: 1,
-        bytes: 1,
-        age: None,
+        max_batches: 1,
+        max_bytes: 1,
+        max_age: None,
     });
     watch_hub.publish(view(0), Vec::new());
     let members = Membership {
         nodes: [1, 2, 3].map(node).into(),
         leader: Some(1),
         term: 1,
-        this: 1,
+        local_id: 1,
     };
     let (stop_tx, stop_rx) = watch::channel(StopReason::Running);
     let (inconsistent, mut inconsistent_rx) = watch::channel(Vec::new());

@@ -45,7 +45,7 @@ pub(super) enum ElectionAction {
 impl ElectionState {
     /// Reads this node's current election state. Returns `None` if Raft has stopped.
     pub(crate) async fn read(raft: &Raft, log: &LogReader) -> Option<Self> {
-        let (_, last) = log.vote_and_last_log_id();
+        let (_, last_log_id) = log.vote_and_last_log_id();
         let election_state = raft.with_raft_state(move |state| {
             let membership = state.membership_state.effective().membership();
             let nodes = membership.voter_ids();
@@ -53,7 +53,7 @@ impl ElectionState {
             Self {
                 vote: *state.vote_ref(),
                 last_contact: state.vote_last_modified(),
-                last_log_id: last,
+                last_log_id,
                 is_leader: state.server_state == ServerState::Leader,
                 voters: membership.get_joint_config().clone(),
                 nodes: nodes.collect(),
@@ -62,15 +62,15 @@ impl ElectionState {
         election_state.await.ok()
     }
 
-    /// Returns whether this node would vote for a candidate whose log ends at `last`. `lease` is
-    /// how long a leader is presumed alive.
+    /// Returns whether this node would vote for a candidate whose log ends at `candidate_last`.
+    /// `lease` is how long a leader is presumed alive.
     pub(crate) fn grants_pre_vote(
         &self,
-        last: Option<LogId>,
+        candidate_last: Option<LogId>,
         lease: Duration,
         now: Instant,
     ) -> bool {
-        !self.is_leader && !self.has_live_leader(lease, now) && last >= self.last_log_id
+        !self.is_leader && !self.has_live_leader(lease, now) && candidate_last >= self.last_log_id
     }
 
     /// Returns whether a leader has contacted this node within the lease.
@@ -87,7 +87,7 @@ impl ElectionState {
     }
 
     /// Returns the names and addresses of the voters.
-    pub(crate) fn nodes(self) -> BTreeMap<u64, Peer> {
+    pub(crate) fn into_nodes(self) -> BTreeMap<u64, Peer> {
         self.nodes
     }
 
@@ -95,12 +95,12 @@ impl ElectionState {
     /// `timeout` is its randomized election timeout for this round.
     pub(super) fn follower_action(
         &self,
-        this: u64,
+        local_id: u64,
         timeouts: &RaftTimeouts,
         (since, timeout): (Instant, Duration),
         now: Instant,
     ) -> ElectionAction {
-        if !self.nodes.contains_key(&this) {
+        if !self.nodes.contains_key(&local_id) {
             return ElectionAction::Wait(now + timeouts.election_max);
         }
         let lease = if self.vote.committed {
@@ -111,7 +111,7 @@ impl ElectionState {
         let last_contact = self
             .last_contact
             .map_or(since, |last_contact| last_contact + lease);
-        action_at(
+        act_or_wait(
             last_contact.max(since) + timeout,
             now,
             ElectionAction::Campaign,
@@ -128,7 +128,7 @@ impl ElectionState {
     ) -> ElectionAction {
         let last_ack = last_ack.max(self.last_contact).unwrap_or(now);
         let deadline = last_ack + timeouts.election_max * CHECK_QUORUM_TIMEOUTS;
-        action_at(deadline, now, ElectionAction::CheckQuorum)
+        act_or_wait(deadline, now, ElectionAction::CheckQuorum)
     }
 
     /// Returns the smallest vote greater than this leader's own. Adopting it makes the leader step
@@ -142,7 +142,7 @@ impl ElectionState {
     }
 }
 
-fn action_at(deadline: Instant, now: Instant, action: ElectionAction) -> ElectionAction {
+fn act_or_wait(deadline: Instant, now: Instant, action: ElectionAction) -> ElectionAction {
     if now < deadline {
         ElectionAction::Wait(deadline)
     } else {

@@ -16,13 +16,13 @@ use crate::cluster::status::set_lost_leader;
 use crate::config::RaftTimeouts;
 use crate::disk::codec;
 use crate::raft::log::LogReader;
-use crate::raft::quorum::majority;
+use crate::raft::quorum::has_majority;
 use crate::raft::runtime::random;
 use crate::raft::types::{Raft, Vote};
 
 /// Runs pre-vote and check quorum for one node.
 pub(crate) struct Elections {
-    pub(crate) this: u64,
+    pub(crate) local_id: u64,
     pub(crate) raft: Raft,
     pub(crate) log: LogReader,
     pub(crate) peers: Arc<Peers>,
@@ -47,7 +47,7 @@ impl Elections {
                     now,
                 )
             } else {
-                state.follower_action(self.this, &self.timeouts, (since, timeout), now)
+                state.follower_action(self.local_id, &self.timeouts, (since, timeout), now)
             };
             match action {
                 ElectionAction::Wait(until) => {
@@ -92,7 +92,7 @@ impl Elections {
         let call = PeerRpc::PreVote(request.into());
         let won = |responses: &BTreeMap<u64, PreVoteResponse>| {
             let granted = |id| responses.get(&id).is_some_and(|response| response.granted);
-            majority(&state.voters, |id| id == self.this || granted(id))
+            has_majority(&state.voters, |id| id == self.local_id || granted(id))
         };
         let responses = self.broadcast(state, &call, won).await;
         if !won(&responses) {
@@ -104,7 +104,7 @@ impl Elections {
                 if current.vote == state.vote && current.last_contact == state.last_contact => {}
             _ => return,
         }
-        let next = Vote::new(state.vote.leader_id.term + 1, self.this);
+        let next = Vote::new(state.vote.leader_id.term + 1, self.local_id);
         let votes = responses.values().map(|response| response.vote.leader_id);
         if let Some(greater) = votes.max().filter(|vote| *vote > next.leader_id) {
             let vote = Vote::new(greater.term, greater.node_id);
@@ -118,8 +118,8 @@ impl Elections {
     /// Steps down if no quorum responds.
     async fn check_quorum(&self, state: &ElectionState) {
         let has_quorum = |reachable: &BTreeMap<u64, ()>| {
-            majority(&state.voters, |id| {
-                id == self.this || reachable.contains_key(&id)
+            has_majority(&state.voters, |id| {
+                id == self.local_id || reachable.contains_key(&id)
             })
         };
         let reachable = self.broadcast(state, &PeerRpc::Ping, has_quorum).await;
@@ -141,7 +141,7 @@ impl Elections {
         call: &PeerRpc,
         has_quorum: impl Fn(&BTreeMap<u64, T>) -> bool,
     ) -> BTreeMap<u64, T> {
-        let others = state.nodes.iter().filter(|(id, _)| **id != self.this);
+        let others = state.nodes.iter().filter(|(id, _)| **id != self.local_id);
         let timeout = self.timeouts.election_max;
         self.peers
             .broadcast(others, call, timeout, has_quorum)

@@ -15,7 +15,7 @@ const TIMEOUTS: RaftTimeouts = RaftTimeouts {
 };
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
 
-fn id(term: u64, index: u64) -> LogId {
+fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, 2), index)
 }
 
@@ -25,7 +25,7 @@ fn election_state(vote: Vote, last_contact: Instant) -> ElectionState {
     ElectionState {
         vote,
         last_contact: Some(last_contact),
-        last_log_id: Some(id(2, 7)),
+        last_log_id: Some(log_id(2, 7)),
         is_leader: vote == Vote::new_committed(2, 1),
         nodes: BTreeMap::from_iter(voters.iter().map(|id| (*id, Peer::default()))),
         voters: vec![voters],
@@ -37,12 +37,12 @@ fn pre_vote_is_denied_during_leader_lease() {
     let last_contact = Instant::now();
     let lease = TIMEOUTS.election_max;
     let follower = election_state(Vote::new_committed(2, 2), last_contact);
-    assert!(!follower.grants_pre_vote(Some(id(2, 7)), lease, last_contact + lease));
+    assert!(!follower.grants_pre_vote(Some(log_id(2, 7)), lease, last_contact + lease));
     let later = last_contact + lease + Duration::from_millis(1);
-    assert!(follower.grants_pre_vote(Some(id(2, 7)), lease, later));
+    assert!(follower.grants_pre_vote(Some(log_id(2, 7)), lease, later));
     // A vote for a candidate carries no lease.
     let voter = election_state(Vote::new(2, 2), last_contact);
-    assert!(voter.grants_pre_vote(Some(id(2, 7)), lease, last_contact));
+    assert!(voter.grants_pre_vote(Some(log_id(2, 7)), lease, last_contact));
 }
 
 #[test]
@@ -50,11 +50,11 @@ fn pre_vote_is_denied_by_leader_or_longer_log() {
     let last_contact = Instant::now();
     let (lease, later) = (TIMEOUTS.election_max, last_contact + Duration::from_secs(9));
     let leader = election_state(Vote::new_committed(2, 1), last_contact);
-    assert!(!leader.grants_pre_vote(Some(id(2, 9)), lease, later));
+    assert!(!leader.grants_pre_vote(Some(log_id(2, 9)), lease, later));
     let follower = election_state(Vote::new_committed(2, 2), last_contact);
-    assert!(!follower.grants_pre_vote(Some(id(2, 6)), lease, later));
+    assert!(!follower.grants_pre_vote(Some(log_id(2, 6)), lease, later));
     assert!(!follower.grants_pre_vote(None, lease, later));
-    assert!(follower.grants_pre_vote(Some(id(3, 1)), lease, later));
+    assert!(follower.grants_pre_vote(Some(log_id(3, 1)), lease, later));
 }
 
 #[test]

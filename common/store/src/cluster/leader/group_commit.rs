@@ -48,12 +48,12 @@ impl ProposalBatcher {
         supervisor: &StoreSupervisor,
     ) -> Self {
         let time_limit = config.request_timeout;
-        let (this, task) = Self::with_proposer(config.max_commands_per_entry, move |commands| {
+        let (batcher, task) = Self::with_proposer(config.max_commands_per_entry, move |commands| {
             let (raft, reserve) = (raft.clone(), reserve.clone());
             async move { propose(&raft, &reserve, commands, time_limit).await }
         });
-        supervisor.spawn("store-gather", task);
-        this
+        supervisor.spawn("store-group-commit", task);
+        batcher
     }
 
     /// Creates a batcher and its task around `propose`, which must return one result per command.
@@ -138,11 +138,11 @@ impl Group {
     /// Takes the commands and their reply channels, in order. An overflowing command starts the
     /// next group.
     fn take(&mut self) -> (Vec<EncryptedCommand>, Vec<oneshot::Sender<ProposeResult>>) {
-        let mut taken = std::mem::replace(self, Self::new(self.max_commands));
-        if let Some(overflow) = taken.overflow.take() {
+        let mut group = std::mem::replace(self, Self::new(self.max_commands));
+        if let Some(overflow) = group.overflow.take() {
             self.add(overflow);
         }
-        (taken.commands, taken.replies)
+        (group.commands, group.replies)
     }
 }
 

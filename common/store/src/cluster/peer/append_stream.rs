@@ -22,11 +22,11 @@ impl AppendStream {
     /// Sends a request and waits for the response, opening the stream if necessary. The stream is
     /// kept only on success.
     pub(super) async fn send(
-        slot: &mut Option<Self>,
+        cached_stream: &mut Option<Self>,
         client: RaftPeerClient<Channel>,
         request: pb::RaftRequest,
     ) -> Result<Vec<u8>, Status> {
-        let mut stream = match slot.take() {
+        let mut stream = match cached_stream.take() {
             Some(stream) => stream,
             None => Self::open(client).await?,
         };
@@ -34,7 +34,7 @@ impl AppendStream {
         let _ = stream.requests.send(request).await;
         let response = stream.responses.message().await?;
         let response = response.ok_or_else(|| Status::unavailable("the peer closed the stream"))?;
-        *slot = Some(stream);
+        *cached_stream = Some(stream);
         Ok(response.result)
     }
 

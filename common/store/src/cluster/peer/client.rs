@@ -66,8 +66,8 @@ struct PeerAddresses {
 impl PeerAddresses {
     fn update(&mut self, nodes: &[Node]) {
         for node in nodes {
-            let before = self.current.insert(node.id, node.address.clone());
-            if before.is_some_and(|before| before != node.address) {
+            let previous = self.current.insert(node.id, node.address.clone());
+            if previous.is_some_and(|previous| previous != node.address) {
                 self.moved.insert(node.id, node.address.clone());
             }
         }

@@ -79,18 +79,21 @@ impl PeerRpc {
     /// encoding it would process every byte again.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut head = self.clone();
-        let bulk = head.bulk().map(std::mem::take).unwrap_or_default();
+        let payload = head
+            .large_payload_mut()
+            .map(std::mem::take)
+            .unwrap_or_default();
         // These types always encode.
         let mut bytes = codec::encode(&head).unwrap_or_default();
-        bytes.extend_from_slice(&bulk);
+        bytes.extend_from_slice(&payload);
         bytes
     }
 
     /// Decodes the output of [`PeerRpc::to_bytes`]. Returns `None` for invalid input.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (mut call, rest) = codec::decode_prefix::<Self>(bytes).ok()?;
-        match call.bulk() {
-            Some(bulk) => *bulk = Bytes::copy_from_slice(rest),
+        match call.large_payload_mut() {
+            Some(payload) => *payload = Bytes::copy_from_slice(rest),
             None if rest.is_empty() => {}
             None => return None,
         }
@@ -98,7 +101,7 @@ impl PeerRpc {
     }
 
     /// Returns the payload that may be large, if any.
-    fn bulk(&mut self) -> Option<&mut Bytes> {
+    fn large_payload_mut(&mut self) -> Option<&mut Bytes> {
         match self {
             Self::Append(bytes) | Self::Forward(bytes) | Self::Snapshot { data: bytes, .. } => {
                 Some(bytes)

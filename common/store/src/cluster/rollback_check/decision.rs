@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::cluster::rollback_check::{NodePosition, RollbackCheckResponse, outdated_reason};
-use crate::raft::quorum::majority;
+use crate::raft::quorum::has_majority;
 use crate::raft::types::{LogId, Peer, StoredMembership, Vote};
 
 /// What the node may do, given the responses so far.
@@ -25,15 +25,16 @@ pub(super) enum Decision {
 /// The responses received so far.
 #[derive(Debug)]
 pub(super) struct Responses {
-    this: u64,
+    local_id: u64,
     started: Instant,
     /// Silence after which a voter is considered absent.
     absence_timeout: Duration,
     /// Nodes to query if the local data has no membership.
     contacts: BTreeMap<u64, Peer>,
     received: BTreeMap<u64, (Instant, RollbackCheckResponse)>,
-    /// Each peer's last log id from its previous response, or from its first. Under continuous
-    /// writes, a node that had to match the newest log id would never catch up.
+    /// The log id to catch up to, per peer: its last log id as of its second most recent response,
+    /// or of its only one. Under continuous writes, a node that had to match the newest log id
+    /// would never catch up.
     floors: BTreeMap<u64, Option<LogId>>,
     /// Voters for which a request has failed.
     failed: BTreeSet<u64>,
@@ -41,13 +42,13 @@ pub(super) struct Responses {
 
 impl Responses {
     pub(super) fn new(
-        this: u64,
+        local_id: u64,
         started: Instant,
         absence_timeout: Duration,
         contacts: BTreeMap<u64, Peer>,
     ) -> Self {
         Self {
-            this,
+            local_id,
             started,
             absence_timeout,
             contacts,
@@ -60,9 +61,9 @@ impl Responses {
     /// Records a voter's response.
     pub(super) fn record(&mut self, from: u64, response: RollbackCheckResponse, now: Instant) {
         let last = response.position.last;
-        let before = self.received.insert(from, (now, response));
-        let before = before.map_or(last, |(_, response)| response.position.last);
-        self.floors.insert(from, before);
+        let previous = self.received.insert(from, (now, response));
+        let previous = previous.map_or(last, |(_, response)| response.position.last);
+        self.floors.insert(from, previous);
     }
 
     /// Records that a request to a voter failed.
@@ -71,10 +72,10 @@ impl Responses {
     }
 
     /// Returns the nodes to query: all other voters known to this node or to any responder.
-    pub(super) fn voters(&self, own: &NodePosition) -> BTreeMap<u64, Peer> {
-        let no_membership = own.membership.log_id().is_none();
+    pub(super) fn voters(&self, local: &NodePosition) -> BTreeMap<u64, Peer> {
+        let no_membership = local.membership.log_id().is_none();
         let contacts = self.contacts.clone().into_iter();
-        let memberships = [&own.membership, self.newest_membership(own)];
+        let memberships = [&local.membership, self.newest_membership(local)];
         let voters = memberships.into_iter().flat_map(|membership| {
             let nodes = membership.membership();
             membership
@@ -82,27 +83,30 @@ impl Responses {
                 .filter_map(|id| Some((id, nodes.get_node(&id)?.clone())))
         });
         let all = contacts.filter(|_| no_membership).chain(voters);
-        all.filter(|(id, _)| *id != self.this).collect()
+        all.filter(|(id, _)| *id != self.local_id).collect()
     }
 
-    /// Decides what the node may do. `own` must be read after the responses, so that an
+    /// Decides what the node may do. `local` must be read after the responses, so that an
     /// acknowledgment made during the check is not mistaken for a rollback.
-    pub(super) fn decide(&self, own: &NodePosition, now: Instant) -> Decision {
+    pub(super) fn decide(&self, local: &NodePosition, now: Instant) -> Decision {
         for (id, (_, response)) in &self.received {
-            if let Some(acked) = response.acked.filter(|acked| !acked.is_satisfied_by(own)) {
-                let witness = self.voters(own).remove(id);
+            if let Some(acked) = response.acked.filter(|acked| !acked.is_satisfied_by(local)) {
+                let witness = self.voters(local).remove(id);
                 let witness = witness.map_or_else(|| id.to_string(), |peer| peer.name);
-                return Decision::Outdated(outdated_reason(&witness, &acked, own));
+                return Decision::Outdated(outdated_reason(&witness, &acked, local));
             }
         }
         let present = |id: &u64| {
             let received = self.received.get(id);
             received.is_some_and(|(at, _)| now.duration_since(*at) < self.absence_timeout)
         };
-        let sets = self.newest_membership(own).membership().get_joint_config();
-        let voters: BTreeSet<u64> = sets.iter().flatten().copied().collect();
-        let silent = |id: &u64| *id != self.this && !present(id);
-        let voters_unknown = voters.is_empty() && !self.voters(own).is_empty();
+        let voter_sets = self
+            .newest_membership(local)
+            .membership()
+            .get_joint_config();
+        let voters: BTreeSet<u64> = voter_sets.iter().flatten().copied().collect();
+        let silent = |id: &u64| *id != self.local_id && !present(id);
+        let voters_unknown = voters.is_empty() && !self.voters(local).is_empty();
         // A peer has already waited long enough for this voter.
         let absent = |id: &u64| {
             let received = self.received.iter().filter(|(id, _)| present(id));
@@ -115,7 +119,7 @@ impl Responses {
         if waiting && now.duration_since(self.started) < self.absence_timeout {
             return Decision::Wait;
         }
-        if !majority(sets, |id| !silent(&id)) {
+        if !has_majority(voter_sets, |id| !silent(&id)) {
             return Decision::Wait;
         }
         let positions = || {
@@ -123,30 +127,31 @@ impl Responses {
             present.map(|(id, (_, response))| (*id, &response.position))
         };
         let votes = positions().map(|(id, position)| confirmed_vote(id, position.vote));
-        let greater = |left: &Vote, right: &Vote| {
+        let compare_votes = |left: &Vote, right: &Vote| {
             (left.leader_id, left.committed).cmp(&(right.leader_id, right.committed))
         };
         Decision::Follow {
-            vote: votes.max_by(greater).unwrap_or_default(),
+            vote: votes.max_by(compare_votes).unwrap_or_default(),
             floor: positions().filter_map(|(id, _)| self.floors[&id]).max(),
         }
     }
 
     /// Returns whether peers report that this node was removed while its own data does not. The
     /// local data may never show it, because a removed node receives no more entries.
-    pub(super) fn is_removed(&self, own: &NodePosition) -> bool {
-        let includes_self =
-            |membership: &StoredMembership| membership.membership().get_node(&self.this).is_some();
-        includes_self(&own.membership) && !includes_self(self.newest_membership(own))
+    pub(super) fn is_removed(&self, local: &NodePosition) -> bool {
+        let includes_self = |membership: &StoredMembership| {
+            membership.membership().get_node(&self.local_id).is_some()
+        };
+        includes_self(&local.membership) && !includes_self(self.newest_membership(local))
     }
 
     /// Returns the newest membership known to this node or to any responder.
-    fn newest_membership<'a>(&'a self, own: &'a NodePosition) -> &'a StoredMembership {
+    fn newest_membership<'a>(&'a self, local: &'a NodePosition) -> &'a StoredMembership {
         let received = self.received.values();
         let all = received.map(|(_, response)| &response.position.membership);
-        all.chain([&own.membership])
+        all.chain([&local.membership])
             .max_by_key(|membership| *membership.log_id())
-            .unwrap_or(&own.membership)
+            .unwrap_or(&local.membership)
     }
 }
 

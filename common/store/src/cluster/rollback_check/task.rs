@@ -26,7 +26,7 @@ const ABSENCE_TIMEOUTS: u32 = 10;
 
 /// The startup rollback check of one node.
 pub(crate) struct RollbackCheck {
-    pub(crate) this: u64,
+    pub(crate) local_id: u64,
     pub(crate) raft: Raft,
     pub(crate) log: LogReader,
     pub(crate) peers: Arc<Peers>,
@@ -46,16 +46,17 @@ impl RollbackCheck {
         let absence_timeout = self.timeouts.election_max * ABSENCE_TIMEOUTS;
         let contacts = self.contacts.iter();
         let contacts = contacts.map(|member| (member.id, member.into())).collect();
-        let mut responses = Responses::new(self.this, Instant::now(), absence_timeout, contacts);
+        let mut responses =
+            Responses::new(self.local_id, Instant::now(), absence_timeout, contacts);
         let mut vote_adopted = false;
         let mut queried = BTreeSet::new();
         let mut in_flight = BTreeSet::new();
         let mut requests = JoinSet::new();
-        while let Some(own) = NodePosition::read(&self.raft, &self.log).await {
-            match responses.decide(&own, Instant::now()) {
+        while let Some(local) = NodePosition::read(&self.raft, &self.log).await {
+            match responses.decide(&local, Instant::now()) {
                 Decision::Wait => {}
                 Decision::Follow { vote, floor } => {
-                    if !vote_adopted || vote.leader_id > own.vote.leader_id {
+                    if !vote_adopted || vote.leader_id > local.vote.leader_id {
                         // Adopting the vote of a live leader also starts its lease, so this node
                         // does not immediately campaign against it.
                         vote_adopted = adopt_vote(&self.raft, vote).await;
@@ -66,7 +67,7 @@ impl RollbackCheck {
                         // Raft rejects the vote as long as an older leader keeps contacting this
                         // node, so stop accepting its messages.
                         self.phase.set(StartupPhase::Checking);
-                    } else if self.advance_phase(own.last, floor) {
+                    } else if self.advance_phase(local.last, floor) {
                         return;
                     }
                 }
@@ -76,9 +77,9 @@ impl RollbackCheck {
             }
             set_lost_leader(
                 &self.lost_leader,
-                responses.is_removed(&own).then_some(own.vote),
+                responses.is_removed(&local).then_some(local.vote),
             );
-            for (id, peer) in responses.voters(&own) {
+            for (id, peer) in responses.voters(&local) {
                 if in_flight.insert(id) {
                     let is_retry = !queried.insert(id);
                     requests.spawn(self.query(id, peer, is_retry));
@@ -108,7 +109,7 @@ impl RollbackCheck {
         let delay = self.timeouts.heartbeat;
         let peers = Arc::clone(&self.peers);
         let request = RollbackCheckRequest {
-            from: self.this,
+            from: self.local_id,
             acked: self.peer_acks.get(id),
         };
         async move {

@@ -16,7 +16,7 @@ const PAGE_BYTES: usize = 4096;
 fn record(index: u64, version: u64) -> Bytes {
     let length = 20 + (index * 7919 + version * 31) % 6000;
     (0..length)
-        .map(|at| (at * 31 + index + version * 17) as u8)
+        .map(|offset| (offset * 31 + index + version * 17) as u8)
         .collect::<Vec<_>>()
         .into()
 }
@@ -44,8 +44,8 @@ impl SledDisk {
 }
 
 /// Returns the other files in `dir` and, separately, the database file.
-fn image(dir: &Path) -> (Vec<(PathBuf, Vec<u8>)>, Vec<u8>) {
-    let mut others = Vec::new();
+fn read_image(dir: &Path) -> (Vec<(PathBuf, Vec<u8>)>, Vec<u8>) {
+    let mut other_files = Vec::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(next) = dirs.pop() {
         for entry in std::fs::read_dir(next).unwrap() {
@@ -54,16 +54,16 @@ fn image(dir: &Path) -> (Vec<(PathBuf, Vec<u8>)>, Vec<u8>) {
                 dirs.push(path);
             } else if path != dir.join("db") {
                 let relative = path.strip_prefix(dir).unwrap().to_owned();
-                others.push((relative, std::fs::read(&path).unwrap()));
+                other_files.push((relative, std::fs::read(&path).unwrap()));
             }
         }
     }
-    (others, std::fs::read(dir.join("db")).unwrap())
+    (other_files, std::fs::read(dir.join("db")).unwrap())
 }
 
-/// Recreates a directory from the output of [`image`].
-fn restore(dir: &Path, others: Vec<(PathBuf, Vec<u8>)>, database: Vec<u8>) {
-    for (path, bytes) in others {
+/// Recreates a directory from the output of [`read_image`].
+fn restore(dir: &Path, other_files: Vec<(PathBuf, Vec<u8>)>, database: Vec<u8>) {
+    for (path, bytes) in other_files {
         let path = dir.join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, bytes).unwrap();
@@ -111,22 +111,22 @@ fn synced_data_survives_torn_write() {
         let synced = write_random_log(&disk, &mut random);
         let (changes, after) = random_write(synced.start, synced.end, &mut random);
         let (_, old) = disk.write_partially(dir.path(), &changes, random.below(2) as usize);
-        let (others, new) = image(dir.path());
+        let (other_files, new) = read_image(dir.path());
         drop(disk);
 
         let crashed = tempfile::tempdir().unwrap();
         let old_percent = [5, 50, 95][usize::try_from(seed % 3).unwrap()];
         restore(
             crashed.path(),
-            others,
+            other_files,
             mix(&old, &new, PAGE_BYTES, &mut random, old_percent),
         );
         let disk = SledDisk::open(crashed.path()).unwrap();
-        let found = match disk.scan() {
-            Ok(found) => found,
+        let recovered = match disk.scan() {
+            Ok(recovered) => recovered,
             Err(error) => panic!("seed {seed}: {error}"),
         };
-        let range = found
+        let range = recovered
             .indexes
             .map_or_else(|| synced.clone(), |range| *range.start()..range.end() + 1);
         let starts = synced.start..=after.start;
@@ -177,23 +177,23 @@ fn interrupted_large_purge_or_truncate_keeps_other_records() {
         };
         let synced_batches = random.below(30) as usize;
         let (_, old) = disk.write_partially(dir.path(), &[change], synced_batches);
-        let (others, new) = image(dir.path());
+        let (other_files, new) = read_image(dir.path());
         drop(disk);
         let crashed = tempfile::tempdir().unwrap();
         let old_percent = [5, 50, 95][usize::try_from(seed % 3).unwrap()];
         restore(
             crashed.path(),
-            others,
+            other_files,
             mix(&old, &new, PAGE_BYTES, &mut random, old_percent),
         );
         let disk = SledDisk::open(crashed.path()).unwrap();
-        let found = disk.scan().unwrap().indexes;
-        let found = found.map_or(0..0, |range| *range.start()..range.end() + 1);
+        let recovered = disk.scan().unwrap().indexes;
+        let recovered = recovered.map_or(0..0, |range| *range.start()..range.end() + 1);
         assert!(
-            found.start <= required.start && found.end >= required.end,
-            "seed {seed}: {found:?} instead of at least {required:?}"
+            recovered.start <= required.start && recovered.end >= required.end,
+            "seed {seed}: {recovered:?} instead of at least {required:?}"
         );
-        for index in found {
+        for index in recovered {
             assert!(
                 append(index)
                     == DiskWrite::Append {
@@ -224,13 +224,13 @@ fn no_batch_makes_sled_write_full_segment() {
         ];
         for (step, changes) in steps.iter().enumerate() {
             for batch in disk.split_batches(changes).unwrap() {
-                let (_, old) = image(dir.path());
+                let (_, old) = read_image(dir.path());
                 disk.tree.apply_batch(batch).unwrap();
                 disk.sync().unwrap();
-                let (_, new) = image(dir.path());
+                let (_, new) = read_image(dir.path());
                 let pages = new.chunks(PAGE_BYTES).enumerate();
-                let pages = pages.filter(|(at, page)| {
-                    old.get(at * PAGE_BYTES..at * PAGE_BYTES + page.len()) != Some(*page)
+                let pages = pages.filter(|(number, page)| {
+                    old.get(number * PAGE_BYTES..number * PAGE_BYTES + page.len()) != Some(*page)
                 });
                 let bytes = pages.count() * PAGE_BYTES;
                 assert!(

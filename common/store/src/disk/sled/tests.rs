@@ -2,7 +2,7 @@ use super::*;
 
 fn append(index: u64, length: usize) -> DiskWrite {
     let record = (0..length)
-        .map(|at| (at as u64 * 31 + index) as u8)
+        .map(|offset| (offset as u64 * 31 + index) as u8)
         .collect::<Vec<_>>();
     let record = record.into();
     DiskWrite::Append { index, record }
@@ -101,13 +101,13 @@ fn scan_detects_corrupt_record() {
         reason
     };
     let flipped = scan_error_after(&|tree| {
-        let mut value = tree.get(key(2, 1)).unwrap().unwrap().to_vec();
+        let mut value = tree.get(chunk_key(2, 1)).unwrap().unwrap().to_vec();
         value[77] ^= 4;
-        tree.insert(key(2, 1), value).unwrap();
+        tree.insert(chunk_key(2, 1), value).unwrap();
     });
     assert_eq!(flipped, "record 2 has an invalid checksum");
     let torn = scan_error_after(&|tree| {
-        tree.remove(key(2, 2)).unwrap();
+        tree.remove(chunk_key(2, 2)).unwrap();
     });
     assert_eq!(
         torn,
@@ -117,11 +117,11 @@ fn scan_detects_corrupt_record() {
         )
     );
     let gap = scan_error_after(&|tree| {
-        (0..3).for_each(|chunk| drop(tree.remove(key(2, chunk)).unwrap()));
+        (0..3).for_each(|chunk| drop(tree.remove(chunk_key(2, chunk)).unwrap()));
     });
     assert_eq!(gap, "record 1 is followed by record 3");
     let moved = scan_error_after(&|tree| {
-        tree.insert(key(2, 0), encode_record(1, &[7; 10_000]))
+        tree.insert(chunk_key(2, 0), encode_record(1, &[7; 10_000]))
             .unwrap();
     });
     assert!(moved.starts_with("record 2 "), "{moved}");
@@ -133,7 +133,7 @@ fn torn_last_record_is_truncated() {
     let (disk, _) = reopen(dir.path());
     disk.write_synced(&[append(1, 10), append(2, 10_000)])
         .unwrap();
-    disk.tree.remove(key(2, 1)).unwrap();
+    disk.tree.remove(chunk_key(2, 1)).unwrap();
     drop(disk);
     let (disk, scan) = reopen(dir.path());
     assert_eq!(scan.indexes, Some(1..=1));

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::io;
 
 use crate::disk::codec;
-use crate::disk::frame::invalid;
+use crate::disk::frame::invalid_data;
 use crate::disk::{DiskWrite, Slot};
 
 /// Coalesces `changes` for sled and appends the number of the last frame that they came from. The
 /// frame number comes last, so an interrupted flush is replayed in full with the same result.
-pub(super) fn flush_batch(changes: &[DiskWrite], last: u64) -> io::Result<Vec<DiskWrite>> {
+pub(super) fn flush_batch(changes: &[DiskWrite], last_frame: u64) -> io::Result<Vec<DiskWrite>> {
     let mut changes = coalesce(changes);
-    let value = codec::encode(&last).map_err(|error| invalid(error.to_string()))?;
+    let value = codec::encode(&last_frame).map_err(|error| invalid_data(error.to_string()))?;
     changes.push(DiskWrite::Set {
         slot: Slot::Frame,
         value,
@@ -100,10 +100,10 @@ mod tests {
         ) {
             let mut expected = Log::default();
             apply(&mut expected, &before);
-            let mut found = expected.clone();
+            let mut actual = expected.clone();
             apply(&mut expected, &changes);
-            apply(&mut found, &coalesce(&changes));
-            prop_assert_eq!(&found, &expected);
+            apply(&mut actual, &coalesce(&changes));
+            prop_assert_eq!(&actual, &expected);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use crate::disk::DiskWrite;
-use crate::disk::frame::invalid;
+use crate::disk::frame::invalid_data;
 use crate::disk::wal::FrameLocation;
 
 /// Where a record is stored.
@@ -102,28 +102,32 @@ impl WalIndex {
     ) -> io::Result<Option<RangeInclusive<u64>>> {
         let first = self.purged.map_or(0, |to| to.saturating_add(1));
         let truncated_from = self.truncations.iter().map(|(_, from)| *from).min();
-        let rest = database.and_then(|range| {
+        let remaining = database.and_then(|range| {
             let last = match truncated_from {
                 Some(from) => from.checked_sub(1)?.min(*range.end()),
                 None => *range.end(),
             };
-            let rest = first.max(*range.start())..=last;
-            (!rest.is_empty()).then_some(rest)
+            let remaining = first.max(*range.start())..=last;
+            (!remaining.is_empty()).then_some(remaining)
         });
         let (Some((&start, _)), Some((&end, _))) = (
             self.records.first_key_value(),
             self.records.last_key_value(),
         ) else {
-            return Ok(rest);
+            return Ok(remaining);
         };
         let contiguous = (end - start) as usize + 1 == self.records.len();
-        match rest {
+        match remaining {
             None if contiguous => Ok(Some(start..=end)),
-            Some(rest) if contiguous && start <= rest.end() + 1 && *rest.start() <= end + 1 => {
-                Ok(Some(start.min(*rest.start())..=end.max(*rest.end())))
+            Some(remaining)
+                if contiguous && start <= remaining.end() + 1 && *remaining.start() <= end + 1 =>
+            {
+                Ok(Some(
+                    start.min(*remaining.start())..=end.max(*remaining.end()),
+                ))
             }
-            rest => Err(invalid(format!(
-                "records are missing between {rest:?} in the database and {start}..={end} in the WAL"
+            remaining => Err(invalid_data(format!(
+                "records are missing between {remaining:?} in the database and {start}..={end} in the WAL"
             ))),
         }
     }
@@ -193,17 +197,17 @@ mod tests {
     proptest! {
         #[test]
         fn wal_and_database_form_one_log(events in vec(event(), 0..40)) {
-            let (mut contents, mut log) = (WalIndex::default(), 1..1);
+            let (mut wal_index, mut log) = (WalIndex::default(), 1..1);
             let (mut frames, mut database) = (Vec::new(), BTreeSet::new());
             for (number, event) in (1..).zip(&events) {
                 let (changes, after) = changes(event, &log);
                 log = after;
-                contents.add_frame(FrameLocation::with_number(number), &changes);
+                wal_index.add_frame(FrameLocation::with_number(number), &changes);
                 frames.push((number, changes));
                 if matches!(event, Event::Take) {
                     let (number, mut changes) = frames.remove(0);
-                    changes.retain(|change| contents.is_live(number, change));
-                    changes.extend(contents.purged().map(|to| DiskWrite::Purge { to }));
+                    changes.retain(|change| wal_index.is_live(number, change));
+                    changes.extend(wal_index.purged().map(|to| DiskWrite::Purge { to }));
                     for change in coalesce(&changes) {
                         match change {
                             DiskWrite::Append { index, .. } => drop(database.insert(index)),
@@ -212,21 +216,21 @@ mod tests {
                             DiskWrite::Set { .. } => {}
                         }
                     }
-                    contents.mark_flushed(number);
+                    wal_index.mark_flushed(number);
                 }
                 for index in 1..log.end + 5 {
-                    let exists = match contents.find(index) {
+                    let exists = match wal_index.find(index) {
                         RecordLocation::Frame(_) => true,
                         RecordLocation::Database => database.contains(&index),
                         RecordLocation::Deleted => false,
                     };
                     prop_assert_eq!(exists, log.contains(&index), "{} of {:?}", index, &log);
                 }
-                let known = database.first().zip(database.last());
-                let range = known.map(|(first, last)| *first..=*last);
+                let bounds = database.first().zip(database.last());
+                let range = bounds.map(|(first, last)| *first..=*last);
                 prop_assert!(range.is_none_or(|range| range.count() == database.len()), "gap in the database");
-                let range = known.map(|(first, last)| *first..=*last);
-                let whole = contents.indexes(range).unwrap();
+                let range = bounds.map(|(first, last)| *first..=*last);
+                let whole = wal_index.indexes(range).unwrap();
                 let expected = (!log.is_empty()).then(|| log.start..=log.end - 1);
                 prop_assert_eq!(whole, expected);
             }

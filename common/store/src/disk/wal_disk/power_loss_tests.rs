@@ -76,12 +76,12 @@ fn write_random_log(disk: &WalDisk, random: &mut Random) -> Range<u64> {
 
 /// Returns whether reopening finds exactly this log range. Panics if a record is corrupt.
 fn recovers_range(dir: &Path, log: &Range<u64>, seed: u64) -> bool {
-    let (disk, found) = match WalDisk::open(dir) {
+    let (disk, scan) = match WalDisk::open(dir) {
         Ok(opened) => opened,
         Err(error) => panic!("seed {seed}: {error}"),
     };
-    let found = found.indexes;
-    let range = found.map_or(log.end..log.end, |range| *range.start()..range.end() + 1);
+    let indexes = scan.indexes;
+    let range = indexes.map_or(log.end..log.end, |range| *range.start()..range.end() + 1);
     for index in range.clone() {
         let record = disk.read(index).unwrap().unwrap();
         assert!(
@@ -138,7 +138,7 @@ fn no_data_is_lost_on_power_loss_during_flush() {
         let log = write_random_log(&disk, &mut random);
         stop_flusher(&mut disk);
         disk.shared.lock().close_segment();
-        let oldest = disk.shared.lock().full.front().copied();
+        let oldest = disk.shared.lock().full_segments.front().copied();
         let Some((segment, last)) = oldest else {
             continue;
         };

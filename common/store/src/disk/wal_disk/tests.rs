@@ -29,7 +29,7 @@ fn write(disk: &WalDisk, changes: impl IntoIterator<Item = DiskWrite>) {
     }
 }
 
-fn length(disk: &WalDisk, index: u64) -> Option<usize> {
+fn record_length(disk: &WalDisk, index: u64) -> Option<usize> {
     let record = disk.read(index).unwrap()?;
     let expected = append(index, record.len());
     let length = record.len();
@@ -49,9 +49,9 @@ fn writes_survive_reopen() {
         let (disk, scan) = reopen(dir.path());
         assert_eq!(scan.indexes, Some(6..=7));
         assert_eq!(scan.vote, Some(vec![7]));
-        assert_eq!(length(&disk, 5), None);
-        assert_eq!(length(&disk, 6), Some(100_000));
-        assert_eq!(length(&disk, 7), Some(0));
+        assert_eq!(record_length(&disk, 5), None);
+        assert_eq!(record_length(&disk, 6), Some(100_000));
+        assert_eq!(record_length(&disk, 7), Some(0));
     }
 }
 
@@ -61,13 +61,15 @@ pub(super) fn drain(disk: &WalDisk) {
     state.close_segment();
     let max_segments = std::mem::replace(&mut state.max_segments, 0);
     let mut free = Vec::new();
-    while !state.full.is_empty() {
-        free.append(&mut state.free);
+    while !state.full_segments.is_empty() {
+        free.append(&mut state.free_segments);
         disk.shared.changed.notify_all();
-        let waited = disk.shared.wait_while(state, |state| state.free.is_empty());
+        let waited = disk
+            .shared
+            .wait_while(state, |state| state.free_segments.is_empty());
         state = waited.unwrap();
     }
-    state.free.append(&mut free);
+    state.free_segments.append(&mut free);
     state.max_segments = max_segments;
 }
 
@@ -79,8 +81,8 @@ fn log_larger_than_wal_stays_readable() {
     let (disk, _) = reopen(dir.path());
     for index in 1..=70 {
         write(&disk, [append(index, LENGTH)]);
-        assert_eq!(length(&disk, index), Some(LENGTH));
-        assert_eq!(length(&disk, index.div_ceil(2)), Some(LENGTH));
+        assert_eq!(record_length(&disk, index), Some(LENGTH));
+        assert_eq!(record_length(&disk, index.div_ceil(2)), Some(LENGTH));
     }
     write(&disk, [append(71, MAX_COMMAND_BYTES), append(72, 10)]);
     write(&disk, [DiskWrite::Truncate { from: 72 }, append(72, 9)]);
@@ -91,13 +93,13 @@ fn log_larger_than_wal_stays_readable() {
         (71, Some(MAX_COMMAND_BYTES)),
         (72, Some(9)),
     ] {
-        assert_eq!(length(&disk, index), expected);
+        assert_eq!(record_length(&disk, index), expected);
     }
     drop(disk);
     let (disk, scan) = reopen(dir.path());
     assert_eq!(scan.indexes, Some(21..=72));
-    assert_eq!(length(&disk, 71), Some(MAX_COMMAND_BYTES));
-    assert_eq!(length(&disk, 72), Some(9));
+    assert_eq!(record_length(&disk, 71), Some(MAX_COMMAND_BYTES));
+    assert_eq!(record_length(&disk, 72), Some(9));
 }
 
 #[test]
@@ -106,9 +108,12 @@ fn read_record_is_evicted_from_cache() {
     let (disk, _) = reopen(dir.path());
     disk.write(&[append(1, 100), append(2, 100)]).unwrap();
     for (index, cached) in [(1, 1), (2, 0), (1, 1), (1, 1)] {
-        assert_eq!(length(&disk, index), Some(100));
+        assert_eq!(record_length(&disk, index), Some(100));
         let state = disk.shared.lock();
-        let rest = state.cached.as_ref().map_or(0, |(_, rest)| rest.len());
+        let rest = state
+            .cached_frame
+            .as_ref()
+            .map_or(0, |(_, rest)| rest.len());
         assert_eq!(rest, cached, "{index}");
     }
 }
@@ -130,15 +135,15 @@ fn bit_flip_is_corruption_mid_log_and_torn_write_at_end() {
     let (disk, _) = reopen(dir.path());
     write(&disk, (1..=4).map(|index| append(index, 300)));
     drop(disk);
-    let (path, good, starts) = frames(dir.path());
+    let (path, intact, starts) = frames(dir.path());
     assert_eq!(starts.len(), 4);
     for (number, start) in (1..).zip(starts) {
         for offset in [start, start + 5, start + 9, start + 200] {
-            let mut bad = good.clone();
-            bad[offset] ^= 4;
+            let mut corrupted = intact.clone();
+            corrupted[offset] ^= 4;
             let copy = tempfile::tempdir().unwrap();
             copy_dir(dir.path(), copy.path());
-            std::fs::write(copy.path().join(path.file_name().unwrap()), bad).unwrap();
+            std::fs::write(copy.path().join(path.file_name().unwrap()), corrupted).unwrap();
             match WalDisk::open(copy.path()) {
                 Err(OpenError::Corrupt { reason, .. }) => assert!(number < 4, "{reason}"),
                 Err(error) => panic!("{error}"),
@@ -166,7 +171,7 @@ fn frame_larger_than_read_buffer_is_fully_verified() {
     drop(disk);
     let (disk, scan) = reopen(dir.path());
     assert_eq!(scan.indexes, Some(1..=2));
-    assert_eq!(length(&disk, 2), Some(LENGTH));
+    assert_eq!(record_length(&disk, 2), Some(LENGTH));
     drop(disk);
     let (path, mut file, starts) = frames(dir.path());
     file[starts[1] + LENGTH] ^= 4;
@@ -275,8 +280,8 @@ fn promptly_purged_log_does_not_grow_sled() {
             write(&disk, [DiskWrite::Purge { to: index - 5 }]);
         }
     }
-    assert!(disk.shared.lock().segments < 4);
-    assert_eq!(length(&disk, 396), Some(100_000));
+    assert!(disk.shared.lock().segment_count < 4);
+    assert_eq!(record_length(&disk, 396), Some(100_000));
     drop(disk);
     let sled = std::fs::metadata(dir.path().join("db")).unwrap().len();
     assert!(sled < 8 << 20, "{sled}");
@@ -293,12 +298,15 @@ fn reopen_continues_in_last_segment() {
         assert_eq!(scan.indexes, (index > 1).then(|| 1..=index - 1));
         write(&disk, [append(index, 700), vote(&[start])]);
         let state = disk.shared.lock();
-        assert_eq!((state.free.len(), state.full.len()), (1, 0));
+        assert_eq!(
+            (state.free_segments.len(), state.full_segments.len()),
+            (1, 0)
+        );
     }
     let (disk, scan) = reopen(dir.path());
     assert_eq!(scan.vote, Some(vec![STARTS]));
     for index in 1..=u64::from(STARTS) {
-        assert_eq!(length(&disk, index), Some(700));
+        assert_eq!(record_length(&disk, index), Some(700));
     }
 }
 

@@ -71,11 +71,11 @@ impl Tail {
 
     /// Returns whether this node appends `entries` as the current leader and may replicate them
     /// before they are durable.
-    pub(super) fn can_ack_early(&self, node: u64, entries: &[Entry]) -> bool {
+    pub(super) fn can_ack_early(&self, local_id: u64, entries: &[Entry]) -> bool {
         let is_own_entry = |entry: &Entry| {
             self.vote.is_some_and(|vote| {
                 vote.committed
-                    && vote.leader_id.node_id == node
+                    && vote.leader_id.node_id == local_id
                     && vote.leader_id == entry.log_id.leader_id
             })
         };

@@ -12,8 +12,8 @@ use crate::raft::types::{EncryptedCommand, Payload, Peer};
 
 use super::*;
 
-const THIS: u64 = 1;
-const OTHER: u64 = 2;
+const LOCAL_ID: u64 = 1;
+const PEER_ID: u64 = 2;
 
 #[derive(Clone, Copy, Debug, Default)]
 enum SyncBehavior {
@@ -66,7 +66,15 @@ fn open(scan: &LogScan) -> (TempDir, Arc<TestDisk>, LogStore) {
         StoreKeys::generate(),
     )
     .unwrap();
-    let log = LogStore::new(THIS, disk.clone(), scan, writer, Arc::new(snapshots), false).unwrap();
+    let log = LogStore::new(
+        LOCAL_ID,
+        disk.clone(),
+        scan,
+        writer,
+        Arc::new(snapshots),
+        false,
+    )
+    .unwrap();
     (dir, disk, log)
 }
 
@@ -112,57 +120,59 @@ async fn acks_early(disk: &TestDisk, log: &mut LogStore, entry: Entry) -> bool {
     if !early {
         append.await.unwrap();
     }
-    assert!(progress.wait(index).await);
+    assert!(progress.wait_until_durable(index).await);
     early
 }
 
 #[tokio::test]
 async fn leader_acks_small_entries_before_they_are_durable() {
-    let (_dir, disk, mut log) = log_in_term_of(THIS).await;
-    assert!(acks_early(&disk, &mut log, entry(0, THIS, 100)).await);
-    assert!(!acks_early(&disk, &mut log, entry(1, THIS, MAX_EARLY_ACK_BYTES)).await);
+    let (_dir, disk, mut log) = log_in_term_of(LOCAL_ID).await;
+    assert!(acks_early(&disk, &mut log, entry(0, LOCAL_ID, 100)).await);
+    assert!(!acks_early(&disk, &mut log, entry(1, LOCAL_ID, MAX_EARLY_ACK_BYTES)).await);
 }
 
 #[tokio::test]
 async fn sole_voter_acks_after_sync() {
-    let (_dir, disk, mut log) = log_in_term_of(THIS).await;
-    let sole_voter: BTreeMap<u64, Peer> = BTreeMap::from([(THIS, Peer::default())]);
+    let (_dir, disk, mut log) = log_in_term_of(LOCAL_ID).await;
+    let sole_voter: BTreeMap<u64, Peer> = BTreeMap::from([(LOCAL_ID, Peer::default())]);
     let membership = Entry {
         payload: EntryPayload::Membership(Membership::from(sole_voter)),
-        ..entry(0, THIS, 0)
+        ..entry(0, LOCAL_ID, 0)
     };
     assert!(!acks_early(&disk, &mut log, membership).await);
-    assert!(!acks_early(&disk, &mut log, entry(1, THIS, 100)).await);
+    assert!(!acks_early(&disk, &mut log, entry(1, LOCAL_ID, 100)).await);
 }
 
 #[tokio::test]
 async fn follower_acks_after_sync() {
-    let (_dir, disk, mut log) = log_in_term_of(OTHER).await;
-    assert!(!acks_early(&disk, &mut log, entry(0, OTHER, 100)).await);
+    let (_dir, disk, mut log) = log_in_term_of(PEER_ID).await;
+    assert!(!acks_early(&disk, &mut log, entry(0, PEER_ID, 100)).await);
     // An entry that this node created as the leader and now receives from another leader.
-    assert!(!acks_early(&disk, &mut log, entry(1, THIS, 100)).await);
+    assert!(!acks_early(&disk, &mut log, entry(1, LOCAL_ID, 100)).await);
 }
 
 #[tokio::test]
 async fn leader_cannot_read_or_append_after_disk_failure() {
-    let (_dir, disk, mut log) = log_in_term_of(THIS).await;
+    let (_dir, disk, mut log) = log_in_term_of(LOCAL_ID).await;
     disk.set(SyncBehavior::Block);
-    log.blocking_append([entry(0, THIS, 100)]).await.unwrap();
+    log.blocking_append([entry(0, LOCAL_ID, 100)])
+        .await
+        .unwrap();
     disk.set(SyncBehavior::Fail);
-    assert!(!log.flush_progress().wait(0).await);
+    assert!(!log.flush_progress().wait_until_durable(0).await);
     assert!(
         log.log_reader()
             .limited_get_log_entries(0, 1)
             .await
             .is_err()
     );
-    let next = log.blocking_append([entry(1, THIS, 100)]).await;
+    let next = log.blocking_append([entry(1, LOCAL_ID, 100)]).await;
     assert!(next.is_err());
 }
 
 #[tokio::test]
 async fn restarted_leader_does_not_resume_its_term() {
-    for (leader, committed) in [(THIS, false), (OTHER, true)] {
+    for (leader, committed) in [(LOCAL_ID, false), (PEER_ID, true)] {
         let vote = codec::encode(&Vote::new_committed(3, leader)).unwrap();
         let scan = LogScan {
             vote: Some(vote),
@@ -176,12 +186,12 @@ async fn restarted_leader_does_not_resume_its_term() {
 
 #[tokio::test]
 async fn cache_is_larger_with_peers() {
-    for (voters, cached) in [(vec![THIS], 1), (vec![THIS, OTHER, 3], 4)] {
+    for (voters, cached) in [(vec![LOCAL_ID], 1), (vec![LOCAL_ID, PEER_ID, 3], 4)] {
         let (_dir, _disk, mut log) = open(&LogScan::default());
         log.flush_progress()
             .set_voters(&[voters.into_iter().collect()]);
         for index in 0..4 {
-            let entry = entry(index, THIS, SOLE_VOTER_CACHE_BYTES / 2);
+            let entry = entry(index, LOCAL_ID, SOLE_VOTER_CACHE_BYTES / 2);
             log.blocking_append([entry]).await.unwrap();
         }
         assert_eq!(lock(&log.tail).cached.len(), cached);

@@ -57,9 +57,9 @@ impl RaftPeer for ForgetfulPeer {
         &self,
         request: Request<Streaming<pb::RaftRequest>>,
     ) -> Result<Response<Self::AppendStreamStream>, Status> {
-        let this = Self(self.0.clone());
+        let peer = Self(self.0.clone());
         let responses = request.into_inner();
-        let responses = responses.map(move |request| Ok(this.append(&request?.payload)));
+        let responses = responses.map(move |request| Ok(peer.append(&request?.payload)));
         Ok(Response::new(responses.boxed()))
     }
 }
@@ -80,7 +80,7 @@ async fn network() -> (
     let member = Member::new("peer", &address.to_string());
     let progress = FlushProgress::new(5);
     let mut network = Network {
-        this: 1,
+        local_id: 1,
         peer_acks: Arc::default(),
         peers: Arc::new(Peers::new(
             Some(PeerTransport::plaintext()),
@@ -122,7 +122,7 @@ async fn peer_response_is_held_until_entry_is_locally_durable() {
     tokio::select! {
         biased;
         response = &mut response => panic!("{response:?}"),
-        got = received.recv() => assert_eq!(got, Some(())),
+        signal = received.recv() => assert_eq!(signal, Some(())),
     }
     for _ in 0..100 {
         tokio::select! {

@@ -6,7 +6,7 @@
 use std::io::{self, Read, Write};
 
 use crate::disk::encryption::{StoreKeyError, StoreKeys};
-use crate::raft::snapshot::framing::invalid;
+use crate::raft::snapshot::framing::invalid_data;
 
 /// Plaintext bytes per chunk.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -99,7 +99,7 @@ impl<'a, R: Read> DecryptingReader<'a, R> {
         let [last, length @ ..] = header;
         let length = u32::from_le_bytes(length) as usize;
         if length > 2 * CHUNK_BYTES {
-            return Err(invalid("snapshot chunk exceeds the maximum size"));
+            return Err(invalid_data("snapshot chunk exceeds the maximum size"));
         }
         let mut ciphertext = vec![0; length];
         self.input.read_exact(&mut ciphertext)?;
@@ -107,7 +107,7 @@ impl<'a, R: Read> DecryptingReader<'a, R> {
         let context = context(&self.stream, self.number, last);
         let plaintext = self.keys.decrypt(&context, &ciphertext);
         self.chunk = plaintext.map_err(|error| match error {
-            StoreKeyError::Corrupt => invalid(&error.to_string()),
+            StoreKeyError::Corrupt => invalid_data(&error.to_string()),
             // The data may be intact, so a node that lacks the key must not treat it as corrupt.
             other => io::Error::other(other),
         })?;
@@ -163,7 +163,7 @@ mod tests {
             CHUNK_BYTES + 1,
             3 * CHUNK_BYTES,
         ] {
-            let contents: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            let contents: Vec<u8> = (0..length).map(|offset| (offset % 251) as u8).collect();
             let ciphertext = encrypt(&keys, &contents);
             assert_eq!(decrypt(&keys, b"one", &ciphertext).unwrap(), contents);
             assert!(decrypt(&keys, b"other", &ciphertext).is_err());

@@ -1,7 +1,7 @@
 //! Snapshot file format.
 //!
 //! A file consists of a magic number, a length-prefixed header, one encrypted LZ4 frame, and a
-//! CRC-32 of all of these. The frame holds length-prefixed parts: a table of contents, resources,
+//! CRC-32 of all of these. The frame holds length-prefixed values: a table of contents, resources,
 //! cached idempotent results, audit records, any staged restore, and recent batches.
 
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
@@ -17,7 +17,7 @@ use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;
 use crate::disk::fs::{File, StoreDir};
 use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
-use crate::raft::snapshot::framing::{invalid, read_part, write_part};
+use crate::raft::snapshot::framing::{invalid_data, read_value, write_value};
 use crate::raft::types::SnapshotMeta;
 use crate::sim::failpoint;
 use crate::state::audit::AuditLog;
@@ -36,7 +36,7 @@ pub(crate) struct SnapshotContents {
     pub(crate) history: RetainedBatches,
 }
 
-/// Table of contents, which precedes the other parts.
+/// Table of contents, which precedes the other values.
 #[derive(Serialize, Deserialize)]
 struct TableOfContents {
     revision: Revision,
@@ -65,7 +65,7 @@ impl TableOfContents {
                 .collect(),
             resources: state.resources.len() as u64,
             cached_results: state.idempotency_cache.iter().count() as u64,
-            audit_chain_start: state.audit_log.before(),
+            audit_chain_start: state.audit_log.chain_start(),
             audit_records: state.audit_log.records().len() as u64,
             staged: state
                 .staged
@@ -96,46 +96,46 @@ pub(super) fn write(
         hasher: crc32fast::Hasher::new(),
     };
     output.write_all(MAGIC)?;
-    write_part(&mut output, meta)?;
+    write_value(&mut output, meta)?;
     let encryptor = EncryptingWriter::new(&mut output, keys, &encryption_context(meta)?);
     let mut frame = FrameEncoder::new(encryptor);
-    write_parts(&mut frame, data)?;
+    write_contents(&mut frame, data)?;
     failpoint::kill_if_enabled("snapshot-write");
     frame.finish()?.finish()?;
-    let sum = output.hasher.finalize();
+    let checksum = output.hasher.finalize();
     let mut file = output.inner;
-    file.write_all(&sum.to_le_bytes())?;
+    file.write_all(&checksum.to_le_bytes())?;
     file.into_inner()
         .map_err(io::IntoInnerError::into_error)?
         .file
         .sync()
 }
 
-fn write_parts(output: &mut impl Write, data: &SnapshotContents) -> io::Result<()> {
+fn write_contents(output: &mut impl Write, data: &SnapshotContents) -> io::Result<()> {
     let state = &data.state;
-    write_part(output, &TableOfContents::new(data))?;
+    write_value(output, &TableOfContents::new(data))?;
     for resource in state.resources.iter() {
-        write_part(output, &**resource)?;
+        write_value(output, &**resource)?;
     }
     for result in state.idempotency_cache.iter() {
-        write_part(output, result)?;
+        write_value(output, result)?;
     }
     for record in state.audit_log.records() {
-        write_part(output, &**record)?;
+        write_value(output, &**record)?;
     }
     for resource in state
         .staged
         .iter()
         .flat_map(|staged| staged.resources.values())
     {
-        write_part(output, &**resource)?;
+        write_value(output, &**resource)?;
     }
     let history = &data.history;
     for batch in &history.recent {
-        write_part(output, &**batch)?;
+        write_value(output, &**batch)?;
     }
     // Earlier versions stop reading here.
-    write_part(
+    write_value(
         output,
         &(
             history.user_batches_since,
@@ -143,7 +143,7 @@ fn write_parts(output: &mut impl Write, data: &SnapshotContents) -> io::Result<(
         ),
     )?;
     for batch in &history.user_batches {
-        write_part(output, &**batch)?;
+        write_value(output, &**batch)?;
     }
     Ok(())
 }
@@ -171,7 +171,7 @@ pub(super) fn load(
         keys,
         &encryption_context(&meta)?,
     ));
-    Ok((meta, read_parts(&mut frame)?))
+    Ok((meta, read_contents(&mut frame)?))
 }
 
 /// Verifies a snapshot's checksum and reads its unencrypted header.
@@ -186,11 +186,11 @@ pub(super) fn open(
     let length = verify(&mut input)?;
     input.seek(SeekFrom::Start(MAGIC.len() as u64))?;
     let mut input = input.take(length - MAGIC.len() as u64);
-    Ok((read_part(&mut input)?, input))
+    Ok((read_value(&mut input)?, input))
 }
 
-fn read_parts(input: &mut impl Read) -> io::Result<SnapshotContents> {
-    let toc: TableOfContents = read_part(input)?;
+fn read_contents(input: &mut impl Read) -> io::Result<SnapshotContents> {
+    let toc: TableOfContents = read_value(input)?;
     let mut state = State {
         revision: toc.revision,
         epoch: toc.epoch,
@@ -199,13 +199,13 @@ fn read_parts(input: &mut impl Read) -> io::Result<SnapshotContents> {
         ..State::default()
     };
     for _ in 0..toc.resources {
-        state.resources.put(Arc::new(read_part(input)?));
+        state.resources.put(Arc::new(read_value(input)?));
     }
     for _ in 0..toc.cached_results {
-        state.idempotency_cache.push(read_part(input)?);
+        state.idempotency_cache.push(read_value(input)?);
     }
     for _ in 0..toc.audit_records {
-        state.audit_log.push(Arc::new(read_part(input)?));
+        state.audit_log.push(Arc::new(read_value(input)?));
     }
     if let Some((restore, parts, resources)) = toc.staged {
         let mut staged = Staged {
@@ -214,27 +214,29 @@ fn read_parts(input: &mut impl Read) -> io::Result<SnapshotContents> {
             resources: OrdMap::new(),
         };
         for _ in 0..resources {
-            let resource: Resource = read_part(input)?;
+            let resource: Resource = read_value(input)?;
             let key = resource.key.clone();
             staged.resources.insert(key, Arc::new(resource));
         }
         state.staged = Some(staged);
     }
     if state.digest() != toc.digest {
-        return Err(invalid("the snapshot contents do not match its state hash"));
+        return Err(invalid_data(
+            "the snapshot contents do not match its state hash",
+        ));
     }
     let mut history = RetainedBatches::default();
     for _ in 0..toc.batches {
-        history.recent.push(Arc::new(read_part(input)?));
+        history.recent.push(Arc::new(read_value(input)?));
     }
-    let user_history: (Option<Revision>, u64) = match read_part(input) {
+    let user_history: (Option<Revision>, u64) = match read_value(input) {
         // Written by an earlier version. The checksum has already ruled out truncation.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => (None, 0),
         user_history => user_history?,
     };
     history.user_batches_since = user_history.0;
     for _ in 0..user_history.1 {
-        history.user_batches.push(Arc::new(read_part(input)?));
+        history.user_batches.push(Arc::new(read_value(input)?));
     }
     Ok(SnapshotContents { state, history })
 }
@@ -246,27 +248,27 @@ fn verify(input: &mut BufReader<File>) -> io::Result<u64> {
         .checked_sub(4)
         .filter(|length| *length > MAGIC.len() as u64)
     else {
-        return Err(invalid("the snapshot is truncated"));
+        return Err(invalid_data("the snapshot is truncated"));
     };
-    let mut sum = ChecksumWriter {
+    let mut checksum = ChecksumWriter {
         inner: io::sink(),
         hasher: crc32fast::Hasher::new(),
     };
     let mut magic = [0; 8];
     input.read_exact(&mut magic)?;
     if &magic != MAGIC {
-        return Err(invalid(
+        return Err(invalid_data(
             "the file is not a snapshot, or its format is not supported by this version",
         ));
     }
-    sum.write_all(&magic)?;
-    io::copy(&mut input.take(length - MAGIC.len() as u64), &mut sum)?;
+    checksum.write_all(&magic)?;
+    io::copy(&mut input.take(length - MAGIC.len() as u64), &mut checksum)?;
     let mut expected = [0; 4];
     input.read_exact(&mut expected)?;
-    if u32::from_le_bytes(expected) == sum.hasher.finalize() {
+    if u32::from_le_bytes(expected) == checksum.hasher.finalize() {
         Ok(length)
     } else {
-        Err(invalid("the snapshot has an invalid checksum"))
+        Err(invalid_data("the snapshot has an invalid checksum"))
     }
 }
 

@@ -14,18 +14,18 @@ const MAX_PREALLOC_BYTES: usize = 64 << 10;
 ///
 /// # Errors
 /// Returns an error if writing to `output` fails.
-pub(crate) fn write_part<T: Serialize>(output: &mut impl Write, part: &T) -> io::Result<()> {
-    let bytes = codec::encode(part).map_err(io::Error::other)?;
+pub(crate) fn write_value<T: Serialize>(output: &mut impl Write, value: &T) -> io::Result<()> {
+    let bytes = codec::encode(value).map_err(io::Error::other)?;
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     output.write_all(&length.to_le_bytes())?;
     output.write_all(&bytes)
 }
 
-/// Reads a value written by [`write_part`].
+/// Reads a value written by [`write_value`].
 ///
 /// # Errors
 /// Returns `InvalidData` if the value cannot be decoded, and `UnexpectedEof` if it is truncated.
-pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<T> {
+pub(crate) fn read_value<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<T> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length);
@@ -35,11 +35,11 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> io::Resul
     if read < length as usize {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    codec::decode(&bytes).map_err(|error| invalid(&error.to_string()))
+    codec::decode(&bytes).map_err(|error| invalid_data(&error.to_string()))
 }
 
 /// Builds an `InvalidData` error.
-pub(crate) fn invalid(reason: &str) -> io::Error {
+pub(crate) fn invalid_data(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
@@ -50,15 +50,15 @@ mod tests {
     #[test]
     fn large_value_round_trips() {
         let mut written = Vec::new();
-        let part = "a".repeat(65 << 20);
-        write_part(&mut written, &part).unwrap();
-        assert!(read_part::<String>(&mut written.as_slice()).unwrap() == part);
+        let value = "a".repeat(65 << 20);
+        write_value(&mut written, &value).unwrap();
+        assert!(read_value::<String>(&mut written.as_slice()).unwrap() == value);
     }
 
     #[test]
     fn huge_length_prefix_does_not_preallocate() {
         let mut input: &[u8] = &[0xff, 0xff, 0xff, 0xff, 1, 2];
-        let error = read_part::<String>(&mut input).unwrap_err();
+        let error = read_value::<String>(&mut input).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
     }
 }

@@ -186,9 +186,11 @@ impl PartialSnapshot {
         self.file.write_all(data).await?;
         // A real file reports a full disk only on flush.
         self.file.flush().await?;
-        let body = chunk.file.length.saturating_sub(FOOTER_BYTES + self.bytes);
-        let body = usize::try_from(body).unwrap_or(usize::MAX).min(data.len());
-        self.hasher.update(data.get(..body).unwrap_or_default());
+        let body_len = chunk.file.length.saturating_sub(FOOTER_BYTES + self.bytes);
+        let body_len = usize::try_from(body_len)
+            .unwrap_or(usize::MAX)
+            .min(data.len());
+        self.hasher.update(data.get(..body_len).unwrap_or_default());
         self.bytes += data.len() as u64;
         Ok(())
     }

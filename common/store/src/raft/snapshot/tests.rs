@@ -113,16 +113,16 @@ fn corrupt_or_truncated_snapshot_is_rejected() {
     let (snapshots, _) = open(dir.path(), None).unwrap();
     snapshots.save(&meta(5), &contents(10)).unwrap();
     let path = dir.path().join(CURRENT_FILE);
-    let good = std::fs::read(&path).unwrap();
-    for offset in [0, 9, good.len() / 2, good.len() - 1] {
-        let mut bad = good.clone();
-        bad[offset] ^= 1;
-        std::fs::write(&path, bad).unwrap();
+    let intact = std::fs::read(&path).unwrap();
+    for offset in [0, 9, intact.len() / 2, intact.len() - 1] {
+        let mut corrupted = intact.clone();
+        corrupted[offset] ^= 1;
+        std::fs::write(&path, corrupted).unwrap();
         let error = open(dir.path(), None).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData, "byte {offset}");
     }
-    for length in [0, 5, good.len() / 2, good.len() - 1] {
-        std::fs::write(&path, &good[..length]).unwrap();
+    for length in [0, 5, intact.len() / 2, intact.len() - 1] {
+        std::fs::write(&path, &intact[..length]).unwrap();
         let error = open(dir.path(), None).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData, "{length} bytes");
     }

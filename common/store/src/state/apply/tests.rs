@@ -338,8 +338,8 @@ fn changed_since_lists_keys_changed_between_views() {
     );
     let [first, second, third] = [first, second, third].map(View::new);
     let keys = |names: &[&str]| names.iter().map(|name| key(name)).collect::<BTreeSet<_>>();
-    let changed_keys = |now: &View, before: &View| {
-        let changed = now.changed_since(before);
+    let changed_keys = |current: &View, before: &View| {
+        let changed = current.changed_since(before);
         changed.map(|changed| changed.into_iter().cloned().collect::<BTreeSet<_>>())
     };
     assert_eq!(changed_keys(&third, &third), Some(keys(&[])));

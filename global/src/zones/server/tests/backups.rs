@@ -66,11 +66,11 @@ async fn restore_keeps_zone_type() {
 async fn restore_forces_zone_resync() {
     let fixture = Fixture::new().await;
     let before = backup(&fixture);
-    let mut down = Downstream::open_as_kuma(&fixture).await.unwrap();
-    down.next().await.unwrap();
-    let mut up = Upstream::open(&fixture).await;
+    let mut downstream = Downstream::open_as_kuma(&fixture).await.unwrap();
+    downstream.next().await.unwrap();
+    let mut upstream = Upstream::open(&fixture).await;
     restore(&fixture, before).await;
-    let status = up.closed().await;
+    let status = upstream.closed().await;
     assert_eq!(status.code(), Code::Unavailable);
     assert!(status.message().contains("backup"), "{status}");
     let reported = &fixture.zones.shared.zones(["east"].into_iter())[0];
@@ -153,8 +153,11 @@ async fn restoring_legacy_backup_places_meshes_where_their_proxies_are() {
         .unwrap();
     let meshes_in_east = || {
         let placements = secret_placements(&fixture.zones.store.view()).into_iter();
-        let placements = placements.filter(|it| it.name == "private" && it.zones == ["east"]);
-        placements.map(|it| it.mesh).collect::<Vec<_>>()
+        let placements = placements
+            .filter(|placement| placement.name == "private" && placement.zones == ["east"]);
+        placements
+            .map(|placement| placement.mesh)
+            .collect::<Vec<_>>()
     };
     assert_eq!(meshes_in_east(), ["a"]);
     let (records, _) = reconcile_placements(&fixture.zones.store.view(), clock::now());

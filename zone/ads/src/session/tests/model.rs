@@ -84,12 +84,12 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 fn content_for(kind: Kind, content: u8) -> String {
-    let word = match kind {
+    let prefix = match kind {
         Fast | Slow => "good",
         Bad => "bad",
         Unreadable => "unreadable",
     };
-    format!("{word}{content}")
+    format!("{prefix}{content}")
 }
 
 fn render(revision: u64, spec: &Spec) -> Arc<DesiredConfig> {
@@ -101,21 +101,21 @@ fn render(revision: u64, spec: &Spec) -> Arc<DesiredConfig> {
         bits.map(|bit| CLUSTERS[bit]).collect::<Vec<_>>()
     };
     let has_scoped_listener = spec.listeners & 4 != 0;
-    for (at, (backends, header, kind)) in spec.routes.iter().enumerate() {
-        let exists = match at {
-            0 | 1 => spec.listeners & (1 << at) != 0,
-            _ => has_scoped_listener && spec.scopes & (1 << (at - 2)) != 0,
+    for (index, (backends, header, kind)) in spec.routes.iter().enumerate() {
+        let exists = match index {
+            0 | 1 => spec.listeners & (1 << index) != 0,
+            _ => has_scoped_listener && spec.scopes & (1 << (index - 2)) != 0,
         };
         if !exists {
             continue;
         }
-        let name = ROUTES[at];
+        let name = ROUTES[index];
         resources.push(route(
             name,
             &content_for(*kind, *header),
             &use_clusters(*backends),
         ));
-        match (at, spec.extension) {
+        match (index, spec.extension) {
             (0, Some((backends, content, kind))) => {
                 resources.push(with_extensions(listener("l", "extended", &[name]), &["x"]));
                 resources.push(extension(
@@ -124,8 +124,8 @@ fn render(revision: u64, spec: &Spec) -> Arc<DesiredConfig> {
                     &use_clusters(backends),
                 ));
             }
-            (0 | 1, _) => resources.push(listener(["l", "m"][at], "good", &[name])),
-            _ => resources.push(scope(["o", "p"][at - 2], name)),
+            (0 | 1, _) => resources.push(listener(["l", "m"][index], "good", &[name])),
+            _ => resources.push(scope(["o", "p"][index - 2], name)),
         }
     }
     if has_scoped_listener {
@@ -181,7 +181,7 @@ impl Fixture {
                     self.server.event(SessionEvent::Request(request));
                 }
             }
-            Op::Warm(at) => self.warm(CLUSTERS[*at]),
+            Op::Warm(index) => self.warm(CLUSTERS[*index]),
             Op::Timer => {
                 for id in std::mem::take(&mut self.server.warming_timers) {
                     self.envoy.exempt.extend(CLUSTERS.map(ToOwned::to_owned));
@@ -220,13 +220,13 @@ impl Fixture {
         {
             (cluster.active, cluster.warming) = (true, false);
         }
-        self.envoy.release();
+        self.envoy.release_delayed_acks();
     }
 
     fn converge(&mut self) -> Result<(), TestCaseError> {
         for _ in 0..2_000 {
-            for at in 0..CLUSTERS.len() {
-                self.apply(&Op::Warm(at))?;
+            for index in 0..CLUSTERS.len() {
+                self.apply(&Op::Warm(index))?;
             }
             if self.envoy.inbox.is_empty() && self.envoy.outbox.is_empty() {
                 return Ok(());
@@ -315,11 +315,11 @@ proptest! {
 
     #[test]
     fn envoy_converges_without_ordering_violations(ops in prop::collection::vec(op(), 0..120)) {
-        let mut world = Fixture::new();
+        let mut fixture = Fixture::new();
         for op in &ops {
-            world.apply(op)?;
+            fixture.apply(op)?;
         }
-        world.converge()?;
-        world.check()?;
+        fixture.converge()?;
+        fixture.check()?;
     }
 }

@@ -17,12 +17,12 @@ impl ScriptedEnvoy {
     /// Fires the most recent matching timer and returns its duration.
     #[track_caller]
     fn fire_timer(&mut self, predicate: impl Fn(&Timer) -> bool) -> Duration {
-        let at = self
+        let index = self
             .other_timers
             .iter()
             .rposition(predicate)
             .expect("a matching timer is set");
-        let timer = self.other_timers.remove(at);
+        let timer = self.other_timers.remove(index);
         self.event(SessionEvent::Expired(timer));
         timer.duration(Duration::ZERO)
     }

@@ -2,17 +2,24 @@
 
 use serde_json::{Value, json};
 
-use super::{applied, desired_for, edge, now, plain, ready, settings};
+use super::{applied, default_instance, desired_for, edge_gateway, now, ready, settings};
 use crate::gateway_instance::desired::{InstanceError, ObservedInstance, desired_state};
 
 #[test]
 fn missing_gateway_keeps_objects_and_is_reported() {
     let observed = applied(
-        &desired_for(&plain(), &ObservedInstance::default()),
+        &desired_for(&default_instance(), &ObservedInstance::default()),
         json!({}),
     );
     for observed in [ObservedInstance::default(), observed] {
-        let unmatched = desired_state((&plain(), None), &[], &settings(), &observed, None, now());
+        let unmatched = desired_state(
+            (&default_instance(), None),
+            &[],
+            &settings(),
+            &observed,
+            None,
+            now(),
+        );
         assert!(
             unmatched.service.is_none()
                 && unmatched.deployment.is_none()
@@ -26,8 +33,8 @@ fn missing_gateway_keeps_objects_and_is_reported() {
         assert_eq!(ready(&unmatched.status), expected);
     }
     let bare = desired_state(
-        (&plain(), None),
-        &[edge(&[])],
+        (&default_instance(), None),
+        &[edge_gateway(&[])],
         &settings(),
         &ObservedInstance::default(),
         None,
@@ -41,7 +48,7 @@ fn missing_gateway_keeps_objects_and_is_reported() {
 
 #[test]
 fn ready_requires_available_deployment_and_address() {
-    let first = desired_for(&plain(), &ObservedInstance::default());
+    let first = desired_for(&default_instance(), &ObservedInstance::default());
     let available = |status: &str| {
         let condition = json!({ "type": "Available", "status": status, "message": "too few" });
         json!({ "replicas": 1, "readyReplicas": 1, "conditions": [condition] })
@@ -52,7 +59,7 @@ fn ready_requires_available_deployment_and_address() {
             let balancer = json!({ "loadBalancer": { "ingress": [{ "ip": "192.0.2.7" }] } });
             observed.service.as_mut().unwrap().status = serde_json::from_value(balancer).unwrap();
         }
-        desired_for(&plain(), &observed).status
+        desired_for(&default_instance(), &observed).status
     };
     assert_eq!(
         ready(&status_for(json!({}), true)),
@@ -66,18 +73,18 @@ fn ready_requires_available_deployment_and_address() {
         ready(&status_for(available("True"), false)).1,
         "LoadBalancerAddressNotReady"
     );
-    let good = status_for(available("True"), true);
-    assert_eq!(ready(&good), ("True", "Ready", ""));
+    let ready_status = status_for(available("True"), true);
+    assert_eq!(ready(&ready_status), ("True", "Ready", ""));
     assert_eq!(
-        (&good["address"], &good["serving"]),
+        (&ready_status["address"], &ready_status["serving"]),
         (&"192.0.2.7".into(), &"1/1".into())
     );
     assert_eq!(
-        (&good["gateway"], &good["selector"]),
+        (&ready_status["gateway"], &ready_status["selector"]),
         (&"default/edge-gateway".into(), &"app=edge-gateway".into())
     );
     // Recomputing a written status gives the same result, so it is not written again.
-    let mut again = plain();
+    let mut again = default_instance();
     again.status = status_for(json!({}), true);
     let observed = applied(&first, json!({}));
     assert_eq!(
@@ -90,8 +97,8 @@ fn ready_requires_available_deployment_and_address() {
 fn last_reconcile_error_is_reported() {
     let conflict = InstanceError::NameConflict("Service");
     let desired = desired_state(
-        (&plain(), None),
-        &[edge(&[80])],
+        (&default_instance(), None),
+        &[edge_gateway(&[80])],
         &settings(),
         &ObservedInstance::default(),
         Some(&conflict),

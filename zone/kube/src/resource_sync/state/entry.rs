@@ -9,13 +9,15 @@ use tokio::time::Instant;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
 
-use super::Id;
+use super::ObjectId;
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 use crate::control_plane::{ControlPlaneStatus, ErrorResponse};
 use crate::events::InvolvedObject;
 use crate::resource_sync::convert::ConvertedObject;
 use crate::resource_sync::secret_type;
-use crate::resource_sync::served_condition::{SERVED, problems, served, unserved};
+use crate::resource_sync::served_condition::{
+    SERVED, blocking_problems, served_status, unserved_condition,
+};
 
 /// Initial and maximum backoff after a rejection. The initial backoff is short because the cause,
 /// such as a missing mesh, is often temporary.
@@ -43,7 +45,7 @@ pub(super) struct Entry {
     /// Error response to the last write. `None` if the write succeeded or has not been attempted.
     pub(super) rejection: Option<ErrorResponse>,
     /// Time of the next write. `None` if no write is scheduled.
-    pub(super) due: Option<Instant>,
+    pub(super) next_write_at: Option<Instant>,
     pub(super) failures: u32,
     /// Time of the last successful write.
     pub(super) written_at: Option<Instant>,
@@ -52,7 +54,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn involved_object(&self, (kind, namespace, name): &Id) -> InvolvedObject {
+    pub(super) fn involved_object(&self, (kind, namespace, name): &ObjectId) -> InvolvedObject {
         let involved = InvolvedObject::custom(kind, (namespace, name, &self.converted.uid));
         if !self.is_secret() {
             return involved;
@@ -75,8 +77,8 @@ impl Entry {
     }
 
     /// Schedules a rewrite to revert another writer's change. Repeated reverts back off
-    /// exponentially, so that two controllers with different
-    /// desired states do not overwrite each other in a tight loop.
+    /// exponentially, so that two controllers with different desired states do not overwrite each
+    /// other in a tight loop.
     pub(super) fn schedule_revert(&mut self, now: Instant) {
         let recent = self
             .reverts
@@ -87,7 +89,10 @@ impl Entry {
             0 => now,
             _ => now + backoff_delay(times - 1),
         };
-        self.due = Some(self.due.map_or(due, |scheduled| scheduled.min(due)));
+        self.next_write_at = Some(
+            self.next_write_at
+                .map_or(due, |scheduled| scheduled.min(due)),
+        );
     }
 
     /// Returns `true` for resources backed by a core Secret, which has no status subresource.
@@ -110,13 +115,13 @@ impl Entry {
     /// Returns the name of the missing Secret that prevents this resource from being served.
     pub(super) fn missing_secret(&self, cp_status: &ControlPlaneStatus) -> Option<&str> {
         let spec = &self.converted.document["spec"];
-        problems(cp_status, self.key.as_ref()?)
+        blocking_problems(cp_status, self.key.as_ref()?)
             .find_map(|problem| secret_type::referenced_secret(spec, &problem.field))
     }
 
     /// Builds the object's status, appending `hint` to the `Served` message. Also returns whether
     /// propagation is still pending.
-    pub(super) fn status(
+    pub(super) fn build_status(
         &self,
         cp_status: &ControlPlaneStatus,
         hint: &str,
@@ -137,7 +142,7 @@ impl Entry {
                 reason,
                 problem.to_string(),
             )];
-            updates.extend(self.is_servable().then(|| unserved(reason)));
+            updates.extend(self.is_servable().then(|| unserved_condition(reason)));
             let conditions = merge_conditions(status, &updates, generation, now);
             return (json!({ "served": null, "conditions": conditions }), false);
         }
@@ -153,7 +158,7 @@ impl Entry {
         let mut patch = json!({ "revision": revision });
         let mut pending = false;
         if let Some(key) = self.key.as_ref().filter(|_| self.is_servable()) {
-            let (count, mut condition) = served(cp_status, key, revision);
+            let (count, mut condition) = served_status(cp_status, key, revision);
             condition.message += hint;
             pending = condition.reason == "Pending";
             patch["served"] = count.into();

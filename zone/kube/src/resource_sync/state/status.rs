@@ -19,8 +19,7 @@ use crate::resource_sync::secret_type;
 const MAX_CONCURRENT_UPDATES: usize = 8;
 const MAX_UPDATES_PER_ROUND: usize = 64;
 /// Delay before refreshing the status of served objects after a proxy change. It avoids updating
-/// thousands of objects twice while a proxy
-/// connects or disconnects.
+/// thousands of objects twice while a proxy connects or disconnects.
 pub(super) const REFRESH_ALL_DELAY: Duration = Duration::from_secs(10);
 /// For this long after a write, an object's status is refreshed without delay because a user is
 /// probably watching it.
@@ -28,8 +27,7 @@ const RECENT_WRITE_WINDOW: Duration = Duration::from_secs(30);
 
 impl SyncState {
     /// Schedules status updates after the control plane's proxy status changed. Objects that are
-    /// unserved or recently written are queued now, and
-    /// all others after `REFRESH_ALL_DELAY`.
+    /// unserved or recently written are queued now, and all others after `REFRESH_ALL_DELAY`.
     pub(crate) fn on_status_change(&mut self) {
         let now = Instant::now();
         let urgent = self.entries.iter().filter(|(_, entry)| {
@@ -74,7 +72,7 @@ impl SyncState {
                 Some(name) => secret_type::wrong_type_hint(api, &self.origin.namespace, name).await,
                 None => String::new(),
             };
-            let (status, is_pending) = entry.status(cp_status, &hint, now);
+            let (status, is_pending) = entry.build_status(cp_status, &hint, now);
             pending |= is_pending;
             if entry.is_secret() {
                 // Core Secrets have no status subresource, so a rejection is reported as an Event.

@@ -25,13 +25,13 @@ fn change(state: &mut SyncState, revision: u64, kind: &str, mesh: &str, name: &s
 /// Returns the delay until the only object is rewritten, if a rewrite is scheduled.
 fn next_write_delay(state: &SyncState) -> Option<Duration> {
     let entry = state.entries.values().next().unwrap();
-    Some(entry.due?.duration_since(Instant::now()))
+    Some(entry.next_write_at?.duration_since(Instant::now()))
 }
 
 /// Marks all objects as written at `revision`.
 fn mark_written(state: &mut SyncState, revision: u64) {
     for entry in state.entries.values_mut() {
-        (entry.revision, entry.due) = (Some(revision), None);
+        (entry.revision, entry.next_write_at) = (Some(revision), None);
     }
 }
 

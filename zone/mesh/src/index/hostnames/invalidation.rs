@@ -9,7 +9,7 @@ use torii_vip::validation;
 /// The hostnames whose targets or VIPs may have changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::index) struct HostnameChanges {
-    everything: bool,
+    affects_all: bool,
     /// Hostnames before normalization.
     hosts: BTreeSet<Arc<str>>,
 }
@@ -18,7 +18,7 @@ impl HostnameChanges {
     /// Returns a change that affects all hostnames.
     pub(in crate::index) fn all() -> Self {
         Self {
-            everything: true,
+            affects_all: true,
             hosts: BTreeSet::new(),
         }
     }
@@ -26,7 +26,7 @@ impl HostnameChanges {
     /// Returns the change for a service that was added, removed or retagged.
     pub(in crate::index) fn for_service(service: &str) -> Self {
         Self {
-            everything: false,
+            affects_all: false,
             hosts: [validation::service_hostname(service).into()].into(),
         }
     }
@@ -44,26 +44,26 @@ impl HostnameChanges {
     /// Adds a hostname whose VIP changed.
     pub(super) fn add_host(&mut self, host: &Arc<str>) {
         self.add(Self {
-            everything: false,
+            affects_all: false,
             hosts: [host.clone()].into(),
         });
     }
 
     pub(in crate::index) fn is_empty(&self) -> bool {
-        !self.everything && self.hosts.is_empty()
+        !self.affects_all && self.hosts.is_empty()
     }
 
     pub(in crate::index) fn add(&mut self, other: Self) {
-        if other.everything {
+        if other.affects_all {
             *self = other;
-        } else if !self.everything {
+        } else if !self.affects_all {
             self.hosts.extend(other.hosts);
         }
     }
 
     /// Returns the changed hostnames, or `None` if all may have changed.
     pub(super) fn hosts(&self) -> Option<&BTreeSet<Arc<str>>> {
-        (!self.everything).then_some(&self.hosts)
+        (!self.affects_all).then_some(&self.hosts)
     }
 }
 

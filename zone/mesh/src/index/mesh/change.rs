@@ -7,9 +7,9 @@ use std::sync::Arc;
 use torii_resource::{Resource, ResourceKey, kinds};
 
 use crate::index::hostnames::HostnameChanges;
-use crate::index::mesh::members::{invalidate_group, invalidate_groups, set_user};
-use crate::index::mesh::{Decoded, MeshIndex, is_kind};
-use crate::index::{AffectedProxies, split};
+use crate::index::mesh::members::{invalidate_group, invalidate_groups, set_service_user};
+use crate::index::mesh::{DecodeResult, MeshIndex, is_kind};
+use crate::index::{AffectedProxies, split_result};
 use crate::model::{
     Gateway, IndexedDataplane, IndexedExternalService, IndexedMeshService, IndexedRoute,
     MeshSettings, SecretData,
@@ -25,11 +25,11 @@ impl MeshIndex {
         resource: Option<&Resource>,
         last_known_good: Option<&Resource>,
         affected: &mut AffectedProxies,
-    ) -> Option<Decoded> {
+    ) -> Option<DecodeResult> {
         let name = key.name.as_str();
         Some(match key.kind.as_str() {
             kind if is_kind::<kinds::Dataplane>(kind) => {
-                let (new, result) = split(resource.map(IndexedDataplane::decode));
+                let (new, result) = split_result(resource.map(IndexedDataplane::decode));
                 self.put_dataplane(name, new, affected);
                 result
             }
@@ -70,7 +70,7 @@ impl MeshIndex {
                 result
             }
             kind if is_kind::<kinds::Mesh>(kind) => {
-                let (new, result) = split(resource.map(MeshSettings::decode));
+                let (new, result) = split_result(resource.map(MeshSettings::decode));
                 self.put_settings(new.map(Arc::new), affected);
                 result
             }
@@ -168,7 +168,7 @@ impl MeshIndex {
         let mut candidates = BTreeSet::new();
         for gateway in before.iter().chain(&new) {
             self.by_proxy_tags
-                .candidates(&gateway.selectors, &mut candidates);
+                .collect_candidates(&gateway.selectors, &mut candidates);
         }
         for name in candidates {
             let Some(mut group) = self.groups.remove(&name) else {
@@ -200,7 +200,7 @@ impl MeshIndex {
         let mut candidates = BTreeSet::new();
         for route in before.iter().chain(&new) {
             self.by_listener_tags
-                .candidates(&route.selectors, &mut candidates);
+                .collect_candidates(&route.selectors, &mut candidates);
         }
         let Some(route_name) = before
             .iter()
@@ -220,7 +220,7 @@ impl MeshIndex {
             }
             for service in change.services {
                 let uses = group.uses(&service);
-                set_user(&mut self.groups_by_service, &service, &name, uses);
+                set_service_user(&mut self.groups_by_service, &service, &name, uses);
             }
         }
     }
@@ -294,8 +294,8 @@ fn decode_with_fallback<T>(
     (resource, last_known_good): (Option<&Resource>, Option<&Resource>),
     decode: fn(&Resource) -> Result<T, prost::DecodeError>,
     set_last_known_good: fn(&mut T, &Resource),
-) -> (Option<T>, Decoded) {
-    let (mut new, result) = split(resource.map(decode));
+) -> (Option<T>, DecodeResult) {
+    let (mut new, result) = split_result(resource.map(decode));
     if let (Some(new), Some(last_known_good)) = (&mut new, last_known_good) {
         set_last_known_good(new, last_known_good);
     }

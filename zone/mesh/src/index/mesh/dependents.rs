@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::index::mesh::members::set_user;
+use crate::index::mesh::members::set_service_user;
 use crate::model::SidecarProxy;
 
 /// Sidecar names, indexed by the services that they may send to.
@@ -22,10 +22,10 @@ impl ServiceDependents {
     /// added.
     pub(super) fn put(&mut self, name: &Arc<str>, proxy: &SidecarProxy, present: bool) {
         for (service, _) in proxy.outbound_services() {
-            set_user(&mut self.by_service, &Arc::from(service), name, present);
+            set_service_user(&mut self.by_service, &Arc::from(service), name, present);
         }
         for service in proxy.reachable_services().into_iter().flatten() {
-            set_user(&mut self.by_service, &Arc::from(&**service), name, present);
+            set_service_user(&mut self.by_service, &Arc::from(&**service), name, present);
         }
         set_membership(
             &mut self.unrestricted,

@@ -90,19 +90,21 @@ impl MeshIndex {
         }
     }
 
+    /// Adds a group to the reverse indexes.
     pub(super) fn link(&mut self, name: &Arc<str>, group: &GatewayGroup) {
         self.by_proxy_tags.insert(name, [&**group.tags()]);
         self.by_listener_tags.insert(name, group.listener_tags());
         for service in group.services() {
-            set_user(&mut self.groups_by_service, service, name, true);
+            set_service_user(&mut self.groups_by_service, service, name, true);
         }
     }
 
+    /// Removes a group from the reverse indexes.
     pub(super) fn unlink(&mut self, name: &Arc<str>, group: &GatewayGroup) {
         self.by_proxy_tags.remove(name, [&**group.tags()]);
         self.by_listener_tags.remove(name, group.listener_tags());
         for service in group.services() {
-            set_user(&mut self.groups_by_service, service, name, false);
+            set_service_user(&mut self.groups_by_service, service, name, false);
         }
     }
 }
@@ -126,20 +128,22 @@ pub(super) fn invalidate_groups(
     }
 }
 
-pub(super) fn set_user(
+/// Records in the reverse index `users` whether `user`, a gateway group or a sidecar, uses
+/// `service`.
+pub(super) fn set_service_user(
     users: &mut BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     service: &Arc<str>,
-    group: &Arc<str>,
+    user: &Arc<str>,
     uses: bool,
 ) {
     if uses {
         users
             .entry(service.clone())
             .or_default()
-            .insert(group.clone());
-    } else if let Some(groups) = users.get_mut(service) {
-        groups.remove(group);
-        if groups.is_empty() {
+            .insert(user.clone());
+    } else if let Some(service_users) = users.get_mut(service) {
+        service_users.remove(user);
+        if service_users.is_empty() {
             users.remove(service);
         }
     }

@@ -30,25 +30,25 @@ impl MeshIndex {
         proxy: &SidecarProxy,
         context: &CrossMeshContext,
         cross_mesh_gateways: &CrossMeshLookup<'_>,
-        names: Option<&AllocatedHostnames>,
+        hostnames: Option<&AllocatedHostnames>,
     ) -> Option<OutboundView> {
         if proxy.outbounds().is_empty() && !proxy.uses_vips() {
             return None;
         }
-        let allocated = names.filter(|_| proxy.uses_vips());
-        let names = allocated.map_or_else(OrdMap::new, |allocated| allocated.reachable(proxy));
+        let allocated = hostnames.filter(|_| proxy.uses_vips());
+        let hostnames = allocated.map_or_else(OrdMap::new, |allocated| allocated.reachable(proxy));
         let cross_mesh_targets = allocated
             .into_iter()
             .flat_map(AllocatedHostnames::cross_mesh);
-        let cross_mesh_targets = cross_mesh_targets.filter_map(|name| names.get(name));
+        let cross_mesh_targets = cross_mesh_targets.filter_map(|name| hostnames.get(name));
         let cross_mesh_targets = cross_mesh_targets.flat_map(|outbound| outbound.target_services());
         let destinations = proxy.outbound_services().chain(cross_mesh_targets);
         let cross_mesh = destinations.filter_map(|(service, mesh)| Some((service, mesh?)));
         let cross_mesh: BTreeSet<_> = cross_mesh.collect();
-        let upstreams = self.upstreams(proxy, &names, context);
+        let upstreams = self.upstreams(proxy, &hostnames, context);
         Some(OutboundView {
             cross_mesh: cross_mesh_upstreams(&cross_mesh, &upstreams, context, cross_mesh_gateways),
-            hostnames: names.clone(),
+            hostnames: hostnames.clone(),
             upstreams,
             policies: self.tables.policies.clone(),
         })
@@ -58,7 +58,7 @@ impl MeshIndex {
     fn upstreams(
         &self,
         proxy: &SidecarProxy,
-        names: &VipOutbounds,
+        hostnames: &VipOutbounds,
         context: &CrossMeshContext,
     ) -> UpstreamView {
         let tag_sets = proxy.tag_sets();
@@ -68,10 +68,10 @@ impl MeshIndex {
         if uses_most_services || proxy.reachable_services().is_none() {
             return self.tables.all_upstreams(&tag_sets, local, context);
         }
-        let by_name = names
+        let hostname_targets = hostnames
             .values()
             .flat_map(|outbound| outbound.target_services());
-        let destinations = proxy.outbound_services().chain(by_name);
+        let destinations = proxy.outbound_services().chain(hostname_targets);
         let destinations = destinations.filter(|(_, mesh)| mesh.is_none());
         let destinations = destinations.map(|(service, _)| Arc::from(service));
         let services: BTreeSet<Arc<str>> = destinations.chain(self.routed_services()).collect();

@@ -8,8 +8,8 @@ use torii_resource::{Resource, registry};
 use crate::index::group::GatewayGroup;
 use crate::index::hostnames::HostnameChanges;
 use crate::index::mesh::members::{invalidate_group, invalidate_groups};
-use crate::index::mesh::{Decoded, MeshIndex, is_kind};
-use crate::index::{AffectedProxies, split};
+use crate::index::mesh::{DecodeResult, MeshIndex, is_kind};
+use crate::index::{AffectedProxies, split_result};
 
 impl MeshIndex {
     /// Applies one policy change, or returns `None` if `kind` is not a policy kind.
@@ -19,11 +19,11 @@ impl MeshIndex {
         name: &str,
         resource: Option<&Resource>,
         affected: &mut AffectedProxies,
-    ) -> Option<Decoded> {
+    ) -> Option<DecodeResult> {
         let entry = registry::by_name(kind)?;
         let policy = entry.policy?;
         let kind = entry.descriptor.name;
-        let (new, result) = split(resource.map(|resource| policy.decode(resource)));
+        let (new, result) = split_result(resource.map(|resource| policy.decode(resource)));
         let Some(changed) = self.tables.policies.put(kind, name, new) else {
             return Some(result);
         };

@@ -28,12 +28,12 @@ impl MeshIndex {
                     .entry(&loser.key)
                     .or_insert_with(|| ShadowedGateway {
                         gateway: loser.key.clone(),
-                        by: winner.key.clone(),
+                        shadowed_by: winner.key.clone(),
                         proxy: proxy.id.clone(),
                         is_tie,
                     });
                 if is_tie && !entry.is_tie {
-                    entry.by = winner.key.clone();
+                    entry.shadowed_by = winner.key.clone();
                     entry.proxy = proxy.id.clone();
                     entry.is_tie = true;
                 }

@@ -532,7 +532,7 @@ networking: {address: httpbin.org:443}
     assert_eq!(owner("green", "10.0.0.1:81"), found("one", 1));
     assert_eq!(owner("httpbin", "1.2.3.4:443"), found("outside", 1));
     let application = |name: &str, port| {
-        let found = index.application(&id(name), port)?;
+        let found = index.application_instance(&id(name), port)?;
         Some((found.service.to_string(), found.port))
     };
     assert_eq!(application("two", 8080), Some(("blue".to_owned(), 80)));

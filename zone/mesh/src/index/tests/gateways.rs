@@ -27,7 +27,10 @@ fn shadowed_mesh_gateway_is_reported() {
     let shadowed = |index: &Index| -> Vec<_> {
         let lines = index.shadowed_gateways().map(|entry| {
             let how = if entry.is_tie { "tie" } else { "rank" };
-            format!("{} by {}, {how}", entry.gateway.name, entry.by.name)
+            format!(
+                "{} by {}, {how}",
+                entry.gateway.name, entry.shadowed_by.name
+            )
         });
         lines.collect()
     };
@@ -128,7 +131,7 @@ fn disconnected_cross_mesh_gateway_is_removed_from_endpoints() {
             cross_mesh["beta"].upstreams.services["g"].endpoints.len(),
             remaining
         );
-        assert_eq!(index.available()[0].instances as usize, remaining);
+        assert_eq!(index.available_services()[0].instances as usize, remaining);
         assert!(
             index
                 .set_disconnected([(gateway.clone(), disconnected)])

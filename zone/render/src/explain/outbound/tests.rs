@@ -79,7 +79,7 @@ fn explanation_matches_rendered_sidecar_config() {
         .sidecar(&build_query("web", "http://a/").id())
         .unwrap();
     let resources = render_sidecar(&view, None, &DataplaneFeatures::default()).resources;
-    let has = |kind, name: &str| {
+    let has_resource = |kind, name: &str| {
         resources
             .of_type(kind)
             .any(|resource| resource.name == name)
@@ -101,10 +101,13 @@ fn explanation_matches_rendered_sidecar_config() {
         );
         assert_eq!(backend.addresses[0].zone, zone);
         assert!(
-            has(TypeUrl::Listener, explanation.listener.as_ref().unwrap()),
+            has_resource(TypeUrl::Listener, explanation.listener.as_ref().unwrap()),
             "{explanation:?}"
         );
-        assert!(has(TypeUrl::Cluster, &backend.cluster), "{explanation:?}");
+        assert!(
+            has_resource(TypeUrl::Cluster, &backend.cluster),
+            "{explanation:?}"
+        );
         assert!(explanation.outcome.is_served());
     }
 }
@@ -160,8 +163,9 @@ fn unreachable_destination_reports_cause_and_fix() {
 
 #[test]
 fn external_traffic_is_blocked_without_passthrough() {
-    let closed = "{type: Mesh, name: default, networking: {outbound: {passthrough: false}}}";
-    let index = index(&[closed]);
+    let mesh_without_passthrough =
+        "{type: Mesh, name: default, networking: {outbound: {passthrough: false}}}";
+    let index = index(&[mesh_without_passthrough]);
     for url in ["http://example.com", "http://10.1.2.3"] {
         let explanation = explain_url(&index, "web", url);
         failure_reason(&explanation);
@@ -170,9 +174,9 @@ fn external_traffic_is_blocked_without_passthrough() {
 
 #[test]
 fn traffic_permission_denial_is_reported_as_503() {
-    let only = "{type: TrafficPermission, name: only, sources: [{match: {kuma.io/service: plain}}], destinations: \
+    let permission = "{type: TrafficPermission, name: only, sources: [{match: {kuma.io/service: plain}}], destinations: \
                 [{match: {kuma.io/service: my_backend}}]}";
-    let index = index(&[only]);
+    let index = index(&[permission]);
     let explanation = explain_url(&index, "web", "http://my_backend.mesh");
     let problem = backends_of(&explanation)[0].problem.as_ref().unwrap();
     assert_eq!(problem.status, Some(503));

@@ -15,7 +15,7 @@ use torii_resource::tags::Tags;
 use torii_resource::{ResourceKey, Stamp};
 
 use super::{
-    Match, PathMatch, PathRewrite, PathType, RewriteSpec, RuleSpec, entries, parse_backends,
+    Match, PathMatch, PathRewrite, PathType, RewriteSpec, RuleSpec, parse_backends, parse_entries,
 };
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 
@@ -43,7 +43,7 @@ fn backend(service: &str, weight: u32) -> BackendSpec {
     }
 }
 
-fn matching(kind: PathType, value: &str) -> Match {
+fn path_match(kind: PathType, value: &str) -> Match {
     Match {
         path: Some(Path {
             r#match: kind as i32,
@@ -81,7 +81,7 @@ fn parse_rules(rules: Vec<RuleSpec>) -> (Vec<(PathMatch, Option<PathRewrite>)>, 
         xds_name: "part",
         resource: &route.key,
     };
-    let found = entries(&route, location, &mut report)
+    let found = parse_entries(&route, location, &mut report)
         .into_iter()
         .map(|entry| (entry.path, entry.rewrite))
         .collect();
@@ -112,9 +112,9 @@ fn prefix_rewrite(path: &str) -> Option<PathRewrite> {
 
 #[test]
 fn prefix_yields_one_entry_without_trailing_slashes() {
-    let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, "/api//"), vec![])]);
+    let (found, _) = parse_rules(vec![rule(path_match(PathType::Prefix, "/api//"), vec![])]);
     assert_eq!(found, [(prefix("/api"), None)]);
-    let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, "/"), vec![])]);
+    let (found, _) = parse_rules(vec![rule(path_match(PathType::Prefix, "/"), vec![])]);
     assert_eq!(found, [(prefix(""), None)]);
 }
 
@@ -130,7 +130,7 @@ fn prefix_replacement_has_no_trailing_slash() {
         ("/", "/a/b", (prefix(""), prefix_rewrite("/a/b"))),
     ] {
         let filters = vec![rewrite(RewriteSpec::ReplacePrefixMatch(new.to_owned()))];
-        let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, path), filters)]);
+        let (found, _) = parse_rules(vec![rule(path_match(PathType::Prefix, path), filters)]);
         assert_eq!(found, [expected]);
     }
 }
@@ -138,10 +138,10 @@ fn prefix_replacement_has_no_trailing_slash() {
 #[test]
 fn prefix_replacement_does_not_leak_into_other_matches_of_rule() {
     let mut spec = rule(
-        matching(PathType::Prefix, "/p"),
+        path_match(PathType::Prefix, "/p"),
         vec![rewrite(RewriteSpec::ReplacePrefixMatch("/r".to_owned()))],
     );
-    spec.matches.push(matching(PathType::Exact, "/e"));
+    spec.matches.push(path_match(PathType::Exact, "/e"));
     let (found, _) = parse_rules(vec![spec]);
     assert_eq!(found[1], (exact("/e"), prefix_rewrite("/r")));
 }
@@ -149,7 +149,7 @@ fn prefix_replacement_does_not_leak_into_other_matches_of_rule() {
 #[test]
 fn full_replacement_applies_to_all_paths_below_prefix() {
     let filters = vec![rewrite(RewriteSpec::ReplaceFull("/new".to_owned()))];
-    let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, "/p"), filters)]);
+    let (found, _) = parse_rules(vec![rule(path_match(PathType::Prefix, "/p"), filters)]);
     assert_eq!(found, [(prefix("/p"), full_rewrite("/new"))]);
 }
 
@@ -161,8 +161,8 @@ fn match_without_path_uses_root_prefix() {
 
 #[test]
 fn invalid_match_does_not_affect_other_matches_of_rule() {
-    let mut spec = rule(matching(PathType::Exact, "relative"), vec![]);
-    spec.matches.push(matching(PathType::Exact, "/fine"));
+    let mut spec = rule(path_match(PathType::Exact, "relative"), vec![]);
+    spec.matches.push(path_match(PathType::Exact, "/fine"));
     spec.matches.push(Match {
         method: 99,
         ..Match::default()
@@ -189,8 +189,8 @@ fn invalid_filter_drops_only_its_rule() {
         ..HeaderFilter::default()
     });
     let (found, errors) = parse_rules(vec![
-        rule(matching(PathType::Exact, "/bad"), vec![add]),
-        rule(matching(PathType::Exact, "/fine"), vec![]),
+        rule(path_match(PathType::Exact, "/bad"), vec![add]),
+        rule(path_match(PathType::Exact, "/fine"), vec![]),
     ]);
     assert_eq!(found, [(exact("/fine"), None)]);
     assert_eq!(
@@ -202,7 +202,7 @@ fn invalid_filter_drops_only_its_rule() {
 #[test]
 fn weights_default_to_one_only_when_none_is_set() {
     let weights = |configured: &[u32]| {
-        let mut spec = rule(matching(PathType::Exact, "/"), vec![]);
+        let mut spec = rule(path_match(PathType::Exact, "/"), vec![]);
         spec.backends = configured
             .iter()
             .map(|weight| backend("blue", *weight))

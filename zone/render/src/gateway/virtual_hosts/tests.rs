@@ -9,7 +9,7 @@ use torii_resource::{ResourceKey, Stamp};
 
 use super::hosts;
 use crate::diagnostics::RenderDiagnostics;
-use crate::gateway::listener::Group;
+use crate::gateway::listener::ListenerGroup;
 
 fn route(name: &str, hostnames: &[&str]) -> Arc<IndexedRoute> {
     Arc::new(IndexedRoute {
@@ -56,7 +56,7 @@ fn group_hosts(
         .map(|(hostname, view)| (hostname.clone(), view))
         .collect();
     let mut report = RenderDiagnostics::default();
-    let group = Group {
+    let group = ListenerGroup {
         hostname: hostname.to_owned(),
         routes: "part".to_owned(),
         listeners: references,

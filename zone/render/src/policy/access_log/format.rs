@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 
 use crate::policy::access_log::LogOrigin;
-use crate::upstream::format::{Operator, literal};
+use crate::upstream::format::{Operator, escape_literal};
 
 /// Converts a format to an Envoy format string, without the trailing newline.
 pub(super) fn render(format: &str, origin: &LogOrigin<'_>) -> Result<String, String> {
@@ -35,7 +35,7 @@ fn parse_operator(text: &str) -> Result<Operator<'_>, String> {
 /// Renders an operator in Envoy's format syntax.
 fn render_operator(operator: &Operator<'_>, origin: &LogOrigin<'_>) -> Result<String, String> {
     let checked = match placeholder(operator.name, origin) {
-        Some(value) if operator.is_bare() => return Ok(literal(&value)),
+        Some(value) if operator.is_bare() => return Ok(escape_literal(&value)),
         Some(_) => Err("does not accept an argument or a length"),
         None => operator.check(),
     };

@@ -30,7 +30,7 @@ pub(super) const ORIGIN_RAW: &str = "proxy-template-raw";
 pub(super) const ORIGIN_MODIFICATIONS: &str = "proxy-template-modifications";
 
 /// A proxy's snapshot while a template is applied to it.
-pub(super) struct Edit<'p> {
+pub(super) struct SnapshotEditor<'p> {
     snapshot: &'p mut XdsSnapshot,
     /// Origins of the resources that the template added.
     origins: BTreeMap<(TypeUrl, String), &'static str>,
@@ -46,7 +46,7 @@ pub(super) struct PatchMatch<'a> {
     pub(super) name: &'a str,
 }
 
-impl<'p> Edit<'p> {
+impl<'p> SnapshotEditor<'p> {
     pub(super) fn new(snapshot: &'p mut XdsSnapshot) -> Self {
         Self {
             snapshot,
@@ -92,8 +92,8 @@ impl<'p> Edit<'p> {
             .insert((type_url, resource.name.clone()), origin);
         let version = resource.version.clone();
         let before = self.snapshot.insert(type_url, resource);
-        let same = before.is_some_and(|before| before.version == version);
-        Ok(Effect::from_changed(!same))
+        let unchanged = before.is_some_and(|before| before.version == version);
+        Ok(Effect::from_changed(!unchanged))
     }
 
     /// Replaces the bodies of resources. If one is invalid, none is replaced.
@@ -124,16 +124,19 @@ impl<'p> Edit<'p> {
         if type_url == TypeUrl::Cluster {
             self.snapshot.remove(TypeUrl::Endpoint, &resource.name);
         }
-        let users = [TypeUrl::Listener, TypeUrl::ScopedRoute];
-        self.remove_unused(TypeUrl::Route, &resource.routes, &users, |user| {
-            &user.routes
-        });
-        let users = [TypeUrl::Listener, TypeUrl::Route];
+        let referrer_types = [TypeUrl::Listener, TypeUrl::ScopedRoute];
+        self.remove_unused(
+            TypeUrl::Route,
+            &resource.routes,
+            &referrer_types,
+            |referrer| &referrer.routes,
+        );
+        let referrer_types = [TypeUrl::Listener, TypeUrl::Route];
         self.remove_unused(
             TypeUrl::ExtensionConfig,
             &resource.extensions,
-            &users,
-            |user| &user.extensions,
+            &referrer_types,
+            |referrer| &referrer.extensions,
         );
         let scoped = |listener: &Arc<XdsResource>| listener.scoped;
         if resource.scoped && !self.snapshot.of_type(TypeUrl::Listener).any(scoped) {
@@ -143,19 +146,19 @@ impl<'p> Edit<'p> {
         }
     }
 
-    /// Removes each resource in `names` that no resource of the `users` types references.
+    /// Removes each resource in `names` that no resource of the `referrer_types` references.
     fn remove_unused(
         &mut self,
         type_url: TypeUrl,
         names: &[Arc<str>],
-        users: &[TypeUrl],
+        referrer_types: &[TypeUrl],
         dependencies: impl Fn(&XdsResource) -> &[Arc<str>],
     ) {
         for name in names {
-            let referenced = users
+            let referenced = referrer_types
                 .iter()
                 .flat_map(|type_url| self.snapshot.of_type(*type_url))
-                .any(|user| dependencies(user).contains(name));
+                .any(|referrer| dependencies(referrer).contains(name));
             if !referenced {
                 self.snapshot.remove(type_url, name);
             }

@@ -13,12 +13,12 @@ use torii_resource::format::envoy;
 use torii_resource::tags::Tags;
 
 use crate::policy::proxy_template::edit::{
-    Edit, PatchMatch, decode, filter_lists, for_each_manager,
+    PatchMatch, SnapshotEditor, decode, filter_lists, for_each_manager,
 };
 use crate::policy::proxy_template::effect::Effect;
 use crate::policy::proxy_template::order;
 use crate::policy::proxy_template::resource::has_tags;
-use crate::policy::proxy_template::{TemplateError, bad_value, unknown_operation};
+use crate::policy::proxy_template::{TemplateError, invalid_value, unknown_operation};
 use crate::resource::TypeUrl;
 
 /// A network filter or an HTTP filter.
@@ -72,7 +72,8 @@ impl<F: AnyFilter> Operation<F> {
             "addBefore" => Self::AddBefore,
             "addAfter" => Self::AddAfter,
             "patch" => {
-                let patch = envoy::config_patch(&F::full_name(), value).map_err(bad_value)?;
+                let patch =
+                    envoy::parse_config_patch(&F::full_name(), value).map_err(invalid_value)?;
                 return Ok(Self::Patch(Box::new(patch)));
             }
             "remove" => return Ok(Self::Remove),
@@ -81,32 +82,35 @@ impl<F: AnyFilter> Operation<F> {
                 return Err(unknown_operation(other, supported));
             }
         };
-        let bytes = envoy::message(&F::full_name(), value).map_err(bad_value)?;
-        Ok(make(decode(&bytes).map_err(bad_value)?))
+        let bytes = envoy::parse_message(&F::full_name(), value).map_err(invalid_value)?;
+        Ok(make(decode(&bytes).map_err(invalid_value)?))
     }
 
     /// Applies the operation to the filters named `name`, or to all filters if `name` is empty.
     fn apply(&self, filters: &mut Vec<F>, name: &str) -> Result<Effect, String> {
         let found = filters.iter().position(|filter| filter.name() == name);
         match self {
-            Self::AddFirst(new) => filters.insert(0, new.clone()),
-            Self::AddLast(new) => {
+            Self::AddFirst(new_filter) => filters.insert(0, new_filter.clone()),
+            Self::AddLast(new_filter) => {
                 // Envoy rejects any filter after a terminal filter.
                 let is_terminal = |filter: &mut F| {
                     filter
                         .config()
                         .is_some_and(|config| order::is_terminal(config))
                 };
-                let before =
-                    filters.last_mut().is_some_and(is_terminal) && !is_terminal(&mut new.clone());
-                filters.insert(filters.len() - usize::from(before), new.clone());
+                let before_terminal = filters.last_mut().is_some_and(is_terminal)
+                    && !is_terminal(&mut new_filter.clone());
+                filters.insert(
+                    filters.len() - usize::from(before_terminal),
+                    new_filter.clone(),
+                );
             }
-            Self::AddBefore(new) | Self::AddAfter(new) => {
+            Self::AddBefore(new_filter) | Self::AddAfter(new_filter) => {
                 let Some(found) = found else {
                     return Ok(Effect::NoMatch);
                 };
                 let after = usize::from(matches!(self, Self::AddAfter(_)));
-                filters.insert(found + after, new.clone());
+                filters.insert(found + after, new_filter.clone());
             }
             Self::Remove => {
                 let before = filters.len();
@@ -154,7 +158,7 @@ fn patch_config<F: AnyFilter>(filter: &mut F, patch: &Patch) -> Result<Effect, S
 
 /// Applies a `networkFilter` modification.
 pub(super) fn network(
-    edit: &mut Edit<'_>,
+    edit: &mut SnapshotEditor<'_>,
     matcher: Option<&network_filter::Match>,
     operation: &str,
     value: &str,
@@ -176,7 +180,7 @@ pub(super) fn network(
 
 /// Applies an `httpFilter` modification.
 pub(super) fn http(
-    edit: &mut Edit<'_>,
+    edit: &mut SnapshotEditor<'_>,
     matcher: Option<&http_filter::Match>,
     operation: &str,
     value: &str,
@@ -206,7 +210,7 @@ struct ListenerMatch<'a> {
 impl ListenerMatch<'_> {
     fn change(
         &self,
-        edit: &mut Edit<'_>,
+        edit: &mut SnapshotEditor<'_>,
         mut change: impl FnMut(&mut Listener) -> Result<Effect, String>,
     ) -> Result<Effect, TemplateError> {
         let matcher = PatchMatch {
@@ -225,6 +229,6 @@ impl ListenerMatch<'_> {
                 edit.replace(TypeUrl::Listener, bodies)?;
                 Ok(effect)
             })
-            .map_err(bad_value)
+            .map_err(invalid_value)
     }
 }

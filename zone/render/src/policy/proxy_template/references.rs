@@ -10,7 +10,7 @@ use crate::upstream::cluster::UNRESOLVED;
 
 /// `(message, field)` pairs that hold the name of a cluster that a listener, route or extension
 /// sends traffic to.
-const CLUSTERS: [(&str, &str); 9] = [
+const CLUSTER_FIELDS: [(&str, &str); 9] = [
     ("envoy.config.core.v3.GrpcService.EnvoyGrpc", "cluster_name"),
     ("envoy.config.core.v3.HttpUri", "cluster"),
     ("envoy.config.route.v3.RouteAction", "cluster"),
@@ -34,7 +34,7 @@ const CLUSTERS: [(&str, &str); 9] = [
     ),
 ];
 /// `(message, field)` pairs that hold the name of a route configuration.
-const ROUTES: [(&str, &str); 2] = [
+const ROUTE_CONFIG_FIELDS: [(&str, &str); 2] = [
     (
         "envoy.extensions.filters.network.http_connection_manager.v3.Rds",
         "route_config_name",
@@ -44,11 +44,11 @@ const ROUTES: [(&str, &str); 2] = [
         "route_configuration_name",
     ),
 ];
-const SECRETS: (&str, &str) = (
+const SECRET_FIELD: (&str, &str) = (
     "envoy.extensions.transport_sockets.tls.v3.SdsSecretConfig",
     "name",
 );
-const SCOPES: (&str, &str) = (
+const SCOPED_ROUTES_FIELD: (&str, &str) = (
     "envoy.extensions.filters.network.http_connection_manager.v3.ScopedRoutes",
     "name",
 );
@@ -89,22 +89,22 @@ pub(super) fn find(type_url: TypeUrl, body: &[u8]) -> Result<References, Descrip
                 .iter()
                 .any(|(message, field)| location.is(message, field))
         };
-        let names = if carries_traffic && is_one_of(&CLUSTERS) {
+        let names = if carries_traffic && is_one_of(&CLUSTER_FIELDS) {
             &mut found.clusters
-        } else if is_one_of(&ROUTES) {
+        } else if is_one_of(&ROUTE_CONFIG_FIELDS) {
             // The route configuration of an `on_demand` scope is fetched on the first request, so
             // it is not a dependency.
             if location.has_sibling("on_demand") {
                 return;
             }
             &mut found.routes
-        } else if is_one_of(&[SECRETS]) {
+        } else if is_one_of(&[SECRET_FIELD]) {
             &mut found.secrets
         } else if location.has_sibling("config_discovery") {
             // Any kind of filter can use ECDS.
             &mut found.extensions
         } else {
-            found.scoped |= is_one_of(&[SCOPES]) && location.has_sibling("scoped_rds");
+            found.scoped |= is_one_of(&[SCOPED_ROUTES_FIELD]) && location.has_sibling("scoped_rds");
             return;
         };
         // This cluster intentionally does not exist.

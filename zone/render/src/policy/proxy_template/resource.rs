@@ -8,18 +8,18 @@ use torii_resource::format::envoy;
 use torii_resource::tags::Tags;
 
 use crate::policy::proxy_template::edit::{
-    Edit, ORIGIN_MODIFICATIONS, ORIGIN_RAW, PatchMatch, decode,
+    ORIGIN_MODIFICATIONS, ORIGIN_RAW, PatchMatch, SnapshotEditor, decode,
 };
 use crate::policy::proxy_template::effect::Effect;
-use crate::policy::proxy_template::{TemplateError, bad_value, unknown_operation};
+use crate::policy::proxy_template::{TemplateError, invalid_value, unknown_operation};
 use crate::resource::{TypeUrl, XdsResource};
 
 /// The listener metadata namespace that holds the listener's tags.
 const TAGS_NAMESPACE: &str = "io.kuma.tags";
 
 /// Adds a raw resource, whose type is given by its `@type` field.
-pub(super) fn add_raw(edit: &mut Edit<'_>, text: &str) -> Result<(), String> {
-    let (name, body) = envoy::resource(text)?;
+pub(super) fn add_raw(edit: &mut SnapshotEditor<'_>, text: &str) -> Result<(), String> {
+    let (name, body) = envoy::parse_resource(text)?;
     let type_url = TypeUrl::parse(&format!("type.googleapis.com/{name}"))
         .ok_or_else(|| format!("{name} is not served over xDS"))?;
     edit.add(type_url, body, ORIGIN_RAW).map(drop)
@@ -27,7 +27,7 @@ pub(super) fn add_raw(edit: &mut Edit<'_>, text: &str) -> Result<(), String> {
 
 /// Adds, removes or patches clusters.
 pub(super) fn cluster(
-    edit: &mut Edit<'_>,
+    edit: &mut SnapshotEditor<'_>,
     matcher: Option<&cluster::Match>,
     operation: &str,
     value: &str,
@@ -36,7 +36,7 @@ pub(super) fn cluster(
         origin: &matcher.origin,
         name: &matcher.name,
     });
-    change(
+    apply_operation(
         edit,
         TypeUrl::Cluster,
         matcher,
@@ -48,7 +48,7 @@ pub(super) fn cluster(
 
 /// Adds, removes or patches listeners.
 pub(super) fn listener(
-    edit: &mut Edit<'_>,
+    edit: &mut SnapshotEditor<'_>,
     matcher: Option<&listener::Match>,
     operation: &str,
     value: &str,
@@ -61,11 +61,11 @@ pub(super) fn listener(
     });
     let tagged =
         |resource: &XdsResource| Ok(tags.is_empty() || has_tags(&decode(&resource.body)?, tags));
-    change(edit, TypeUrl::Listener, matcher, tagged, operation, value)
+    apply_operation(edit, TypeUrl::Listener, matcher, tagged, operation, value)
 }
 
-fn change(
-    edit: &mut Edit<'_>,
+fn apply_operation(
+    edit: &mut SnapshotEditor<'_>,
     type_url: TypeUrl,
     matcher: PatchMatch<'_>,
     predicate: impl Fn(&XdsResource) -> Result<bool, String>,
@@ -73,10 +73,10 @@ fn change(
     value: &str,
 ) -> Result<Effect, TemplateError> {
     if operation == "add" {
-        let added = envoy::message(message_name(type_url), value);
+        let added = envoy::parse_message(message_name(type_url), value);
         return added
             .and_then(|body| edit.add(type_url, body, ORIGIN_MODIFICATIONS))
-            .map_err(bad_value);
+            .map_err(invalid_value);
     }
     let mut matched = Vec::new();
     for resource in edit.matching(type_url, matcher) {
@@ -97,16 +97,16 @@ fn change(
             })
         }
         "patch" => {
-            let patch = envoy::patch(message_name(type_url), value).map_err(bad_value)?;
+            let patch = envoy::parse_patch(message_name(type_url), value).map_err(invalid_value)?;
             let mut bodies = Vec::with_capacity(matched.len());
             for resource in matched {
                 let body = patch
                     .apply(&resource.body)
-                    .map_err(|error| bad_value(error.to_string()))?;
+                    .map_err(|error| invalid_value(error.to_string()))?;
                 bodies.extend(body.map(|body| (resource, body)));
             }
             let changed = !bodies.is_empty();
-            edit.replace(type_url, bodies).map_err(bad_value)?;
+            edit.replace(type_url, bodies).map_err(invalid_value)?;
             Ok(if found {
                 Effect::from_changed(changed)
             } else {

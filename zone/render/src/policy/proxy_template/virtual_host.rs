@@ -15,10 +15,10 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::virtual_ho
 use torii_resource::format::envoy;
 
 use crate::policy::proxy_template::edit::{
-    Edit, PatchMatch, PatchedResources, canonical, decode, for_each_manager,
+    PatchMatch, PatchedResources, SnapshotEditor, canonical, decode, for_each_manager,
 };
 use crate::policy::proxy_template::effect::Effect;
-use crate::policy::proxy_template::{TemplateError, bad_value, unknown_operation};
+use crate::policy::proxy_template::{TemplateError, invalid_value, unknown_operation};
 use crate::resource::TypeUrl;
 
 const MESSAGE: &str = "envoy.config.route.v3.VirtualHost";
@@ -33,14 +33,14 @@ enum Operation {
 impl Operation {
     fn parse(name: &str, value: &str) -> Result<Self, TemplateError> {
         let parsed = match name {
-            "add" => envoy::message(MESSAGE, value)
+            "add" => envoy::parse_message(MESSAGE, value)
                 .and_then(|bytes| decode(&bytes))
                 .map(|host| Self::Add(Box::new(host))),
             "remove" => Ok(Self::Remove),
-            "patch" => envoy::patch(MESSAGE, value).map(|patch| Self::Patch(Box::new(patch))),
+            "patch" => envoy::parse_patch(MESSAGE, value).map(|patch| Self::Patch(Box::new(patch))),
             other => return Err(unknown_operation(other, "add, remove, patch")),
         };
-        parsed.map_err(bad_value)
+        parsed.map_err(invalid_value)
     }
 
     /// Applies the operation to the hosts named `name`, or to all hosts if `name` is empty.
@@ -103,7 +103,7 @@ fn check_unique(config: &RouteConfiguration) -> Result<(), String> {
 
 /// Adds, removes or patches virtual hosts.
 pub(super) fn change(
-    edit: &mut Edit<'_>,
+    edit: &mut SnapshotEditor<'_>,
     matcher: Option<&Match>,
     operation: &str,
     value: &str,
@@ -112,17 +112,17 @@ pub(super) fn change(
     let matcher = matcher.unwrap_or(&match_all);
     let operation = Operation::parse(operation, value)?;
     let mut apply_all = || {
-        let (routes_effect, routes) = route_configurations(edit, matcher, &operation)?;
-        let (listeners_effect, listeners) = listeners(edit, matcher, &operation)?;
+        let (routes_effect, routes) = patch_route_configurations(edit, matcher, &operation)?;
+        let (listeners_effect, listeners) = patch_inline_routes(edit, matcher, &operation)?;
         edit.replace(TypeUrl::Route, routes)?;
         edit.replace(TypeUrl::Listener, listeners)?;
         Ok(routes_effect.max(listeners_effect))
     };
-    apply_all().map_err(bad_value)
+    apply_all().map_err(invalid_value)
 }
 
-fn route_configurations(
-    edit: &Edit<'_>,
+fn patch_route_configurations(
+    edit: &SnapshotEditor<'_>,
     matcher: &Match,
     operation: &Operation,
 ) -> Result<(Effect, PatchedResources), String> {
@@ -143,8 +143,8 @@ fn route_configurations(
     Ok((combined, bodies))
 }
 
-fn listeners(
-    edit: &Edit<'_>,
+fn patch_inline_routes(
+    edit: &SnapshotEditor<'_>,
     matcher: &Match,
     operation: &Operation,
 ) -> Result<(Effect, PatchedResources), String> {

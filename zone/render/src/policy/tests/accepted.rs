@@ -10,7 +10,7 @@ mod routes;
 use std::path::Path;
 use std::process::Command;
 
-use prost_types::Duration as Given;
+use prost_types::Duration as PolicyDuration;
 use serde_json::{Value, json};
 
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
@@ -23,40 +23,40 @@ use crate::policy::{fault_injection, rate_limit, retry};
 const U32_MAX: u32 = u32::MAX;
 
 /// Durations at and beyond each boundary.
-const DURATIONS: [Given; 9] = [
-    Given {
+const DURATIONS: [PolicyDuration; 9] = [
+    PolicyDuration {
         seconds: 0,
         nanos: 0,
     },
-    Given {
+    PolicyDuration {
         seconds: 0,
         nanos: 1,
     },
-    Given {
+    PolicyDuration {
         seconds: 0,
         nanos: 1_000_000,
     },
-    Given {
+    PolicyDuration {
         seconds: 0,
         nanos: 1_999_999,
     },
-    Given {
+    PolicyDuration {
         seconds: 0,
         nanos: 50_000_000,
     },
-    Given {
+    PolicyDuration {
         seconds: 9_223_372_035,
         nanos: 999_999_999,
     },
-    Given {
+    PolicyDuration {
         seconds: 9_223_372_036,
         nanos: 0,
     },
-    Given {
+    PolicyDuration {
         seconds: i64::MAX,
         nanos: i32::MAX,
     },
-    Given {
+    PolicyDuration {
         seconds: -1,
         nanos: i32::MIN,
     },

@@ -32,9 +32,9 @@ struct CachedCluster {
     tags: Arc<Tags>,
     info: DestinationInfo,
     /// Number of references from HTTP routes.
-    http: usize,
+    http_refs: usize,
     /// Number of references from TCP routes.
-    tcp: usize,
+    tcp_refs: usize,
     /// Why the cluster has no endpoints, if it has none.
     no_endpoints: Option<NoEndpointsReason>,
     errors: Vec<XdsResourceError>,
@@ -54,10 +54,10 @@ impl CachedCluster {
         self.destination.get(SERVICE).map_or("", String::as_str)
     }
 
-    fn count(&mut self, usage: ClusterUse) -> &mut usize {
+    fn ref_count_mut(&mut self, usage: ClusterUse) -> &mut usize {
         match usage {
-            ClusterUse::Http => &mut self.http,
-            ClusterUse::Tcp => &mut self.tcp,
+            ClusterUse::Http => &mut self.http_refs,
+            ClusterUse::Tcp => &mut self.tcp_refs,
         }
     }
 }
@@ -79,8 +79,8 @@ impl ClusterCache {
                 destination: destination.clone(),
                 tags: tags.clone(),
                 info: backend::destination_info(&view.upstreams, destination),
-                http: 0,
-                tcp: 0,
+                http_refs: 0,
+                tcp_refs: 0,
                 no_endpoints: None,
                 errors: Vec::new(),
             });
@@ -88,7 +88,7 @@ impl ClusterCache {
             // The first destination that a render with an empty cache encounters keeps the name.
             self.name_conflict = true;
         }
-        let count = cached.count(usage);
+        let count = cached.ref_count_mut(usage);
         if *count == 0 {
             self.dirty.insert(name.clone());
         }
@@ -98,7 +98,7 @@ impl ClusterCache {
     /// Removes one reference.
     pub(super) fn release(&mut self, name: &Arc<str>, usage: ClusterUse) {
         if let Some(cached) = self.by_name.get_mut(name) {
-            let count = cached.count(usage);
+            let count = cached.ref_count_mut(usage);
             *count -= 1;
             if *count == 0 {
                 self.dirty.insert(name.clone());
@@ -165,7 +165,7 @@ impl ClusterCache {
         let Some(cached) = self.by_name.get_mut(name) else {
             return;
         };
-        if cached.http + cached.tcp == 0 {
+        if cached.http_refs + cached.tcp_refs == 0 {
             self.by_name.remove(name);
             snapshot.remove(TypeUrl::Cluster, name);
             snapshot.remove(TypeUrl::Endpoint, name);
@@ -179,7 +179,7 @@ impl ClusterCache {
             name,
             destination: &cached.destination,
             info: cached.info,
-            http: cached.http > 0,
+            http: cached.http_refs > 0,
             policy_source: PolicySource::Listener(policies),
         };
         match cluster::build(&view.upstreams, spec, &mut report) {

@@ -164,7 +164,10 @@ impl CachedProxy {
         for listener in shared.plan.listeners(owner, &mut report) {
             snapshot.insert(TypeUrl::Listener, listener);
         }
-        snapshot.insert(TypeUrl::Runtime, runtime::render(&shared.plan.limits));
+        snapshot.insert(
+            TypeUrl::Runtime,
+            runtime::render(&shared.plan.connection_limits),
+        );
         let placeholder = || {
             (shared.view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder)
                 .then(|| Arc::new(ProxyIdentity::placeholder()))

@@ -10,7 +10,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::torii::status::v1::Severity;
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::gateway::listener::{Group, ListenerPort};
+use crate::gateway::listener::{ListenerGroup, ListenerPort};
 use crate::gateway::plan::{Chain, ChainTarget, ChainTransport, PortPlan};
 use crate::gateway::{certificate, virtual_hosts};
 use crate::proxy::renderer::virtual_host::Context;
@@ -31,7 +31,7 @@ impl GroupRenderer {
         let mut chains = Vec::new();
         let transports = port.groups.iter();
         let transports: Vec<Option<ChainTransport>> = transports
-            .map(|group| self.transport(view, port, group, secrets, report))
+            .map(|group| self.resolve_transport(view, port, group, secrets, report))
             .collect();
         let served = port.groups.iter().zip(&transports);
         let served: BTreeSet<&str> = served
@@ -51,13 +51,13 @@ impl GroupRenderer {
                     changed_clusters: &changes.changed_clusters,
                     policies: &changes.policies,
                 };
-                let table = self.tables.entry(group.routes.clone()).or_default();
+                let table = self.route_tables.entry(group.routes.clone()).or_default();
                 if let Some(resource) = table.update(context, &hosts, &mut self.clusters) {
                     self.snapshot.insert(TypeUrl::Route, resource);
                 }
                 Some(ChainTarget::Routes(group.routes.clone()))
             } else {
-                let target = self.targets.entry(group.routes.clone()).or_default();
+                let target = self.tcp_targets.entry(group.routes.clone()).or_default();
                 let target = target.update(group, view, &mut self.clusters, report);
                 // Envoy would accept a chain without upstreams and then close every connection
                 // (gateway-xds §5.2).
@@ -84,11 +84,11 @@ impl GroupRenderer {
 
     /// Returns the downstream transport of a listener group, or `None` if the group cannot be
     /// served.
-    fn transport(
+    fn resolve_transport(
         &mut self,
         view: &GatewayGroupView,
         port: &ListenerPort<'_>,
-        group: &Group<'_>,
+        group: &ListenerGroup<'_>,
         secrets: &mut BTreeMap<SecretName, Arc<XdsResource>>,
         report: &mut RenderDiagnostics,
     ) -> Option<ChainTransport> {
@@ -159,7 +159,7 @@ impl GroupRenderer {
 fn report_no_route(
     view: &GatewayGroupView,
     port: &ListenerPort<'_>,
-    group: &Group<'_>,
+    group: &ListenerGroup<'_>,
     report: &mut RenderDiagnostics,
 ) {
     let Some(gateway) = &view.gateway else {

@@ -1,5 +1,5 @@
 //! Caches the virtual hosts of a route configuration and assembles the encoded resource from their
-//! rows.
+//! rows. A row is one encoded route entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,7 +75,7 @@ impl CachedRouteTable {
         let mut body = route::encode_config_head(context.config_name, &context.view.tags);
         let mut starts = Vec::new();
         for (hostname, host) in self.hosts.iter().rev() {
-            let head = head(hostname, host, self.secure);
+            let head = encode_head(hostname, host, self.secure);
             let rows: usize = host.rows().iter().map(|row| row.body.len()).sum();
             body.reserve(head.len() + rows + 16);
             wire::append_header(&mut body, route::VIRTUAL_HOSTS, head.len() + rows);
@@ -127,7 +127,7 @@ impl CachedRouteTable {
 
 /// Encodes a virtual host without its rows. A host that has no rows gets its 404 or 421 route
 /// instead.
-fn head(hostname: &str, host: &CachedVirtualHost, secure: bool) -> Vec<u8> {
+fn encode_head(hostname: &str, host: &CachedVirtualHost, secure: bool) -> Vec<u8> {
     if host.misdirected {
         return route::encode_misdirected_host(hostname);
     }

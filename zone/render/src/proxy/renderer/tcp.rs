@@ -8,8 +8,8 @@ use torii_mesh::{GatewayGroupView, ListenerView};
 use torii_resource::tags::Tags;
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::gateway::action::ClusterRefSite;
-use crate::gateway::listener::Group;
+use crate::gateway::action::ClusterRefPosition;
+use crate::gateway::listener::ListenerGroup;
 use crate::gateway::plan::TcpTarget;
 use crate::gateway::policies::{self, TcpPolicies};
 use crate::proxy::renderer::clusters::{ClusterCache, ClusterUse};
@@ -28,7 +28,7 @@ struct Backend<'a> {
     destination: &'a Tags,
     weight: u32,
     location: DiagnosticLocation<'a>,
-    site: ClusterRefSite,
+    position: ClusterRefPosition,
 }
 
 impl CachedTcpTarget {
@@ -36,14 +36,14 @@ impl CachedTcpTarget {
     /// weights if there are no backends.
     pub(super) fn update(
         &mut self,
-        group: &Group<'_>,
+        group: &ListenerGroup<'_>,
         view: &GatewayGroupView,
         clusters: &mut ClusterCache,
         report: &mut RenderDiagnostics,
     ) -> TcpTarget {
         let before = std::mem::take(&mut self.cluster_refs);
         let mut weights: BTreeMap<Arc<str>, u32> = BTreeMap::new();
-        let backends = backends(group, report);
+        let backends = collect_backends(group, report);
         for backend in &backends {
             let Some(service) = name::service(backend.destination) else {
                 continue;
@@ -68,18 +68,18 @@ impl CachedTcpTarget {
 
     /// Reports backends without endpoints.
     pub(super) fn report_no_endpoints(
-        group: &Group<'_>,
+        group: &ListenerGroup<'_>,
         clusters: &ClusterCache,
         report: &mut RenderDiagnostics,
     ) {
-        for backend in backends(group, &mut RenderDiagnostics::default()) {
+        for backend in collect_backends(group, &mut RenderDiagnostics::default()) {
             let Some(service) = name::service(backend.destination) else {
                 continue;
             };
             let cluster = name::cluster(service, backend.destination, &backend.listener.tags);
             if let Some((service, reason)) = clusters.no_endpoints_reason(&cluster) {
                 backend
-                    .site
+                    .position
                     .report_no_endpoints(backend.location, service, reason, report);
             }
         }
@@ -95,7 +95,10 @@ impl CachedTcpTarget {
 
 /// Returns the backends of the group's routes that receive traffic. If no backend of a rule has a
 /// weight, each gets weight 1. Otherwise backends with weight 0 are skipped (choices §1).
-fn backends<'a>(group: &'a Group<'_>, report: &mut RenderDiagnostics) -> Vec<Backend<'a>> {
+fn collect_backends<'a>(
+    group: &'a ListenerGroup<'_>,
+    report: &mut RenderDiagnostics,
+) -> Vec<Backend<'a>> {
     let mut found = Vec::new();
     for (_, listener) in &group.listeners {
         for route in &listener.routes {
@@ -120,7 +123,7 @@ fn backends<'a>(group: &'a Group<'_>, report: &mut RenderDiagnostics) -> Vec<Bac
                             destination,
                             weight,
                             location,
-                            site: ClusterRefSite::Tcp(i, n),
+                            position: ClusterRefPosition::Tcp(i, n),
                         });
                     }
                 }

@@ -10,7 +10,7 @@ use torii_proto::envoy::config::route::v3::RetryPolicy;
 use torii_resource::tags::Tags;
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::gateway::action::{ClusterRefSite, RouteContext, RouteHost};
+use crate::gateway::action::{ClusterRefPosition, RouteContext, RouteHost};
 use crate::gateway::entry::RouteEntry;
 use crate::gateway::precedence::SortKey;
 use crate::gateway::virtual_hosts::Host;
@@ -104,7 +104,7 @@ struct AttachedRoute {
     errors: Vec<XdsResourceError>,
     notes: Vec<XdsResourceError>,
     /// Referenced clusters and where the route references them, without duplicates.
-    cluster_refs: Vec<(Arc<str>, ClusterRefSite)>,
+    cluster_refs: Vec<(Arc<str>, ClusterRefPosition)>,
 }
 
 impl CachedVirtualHost {
@@ -262,7 +262,8 @@ impl CachedVirtualHost {
             resource: &route.key,
         };
         let entries = entry::served_entries(route, location, &mut report);
-        let cluster_refs = self.write(&entries, hostname, context, ref_counts, &mut report);
+        let cluster_refs =
+            self.encode_entries(&entries, hostname, context, ref_counts, &mut report);
         let (errors, notes) = report.finish();
         AttachedRoute {
             route: route.clone(),
@@ -272,14 +273,14 @@ impl CachedVirtualHost {
         }
     }
 
-    fn write(
+    fn encode_entries(
         &mut self,
         entries: &[RouteEntry<'_>],
         hostname: &str,
         context: Context<'_>,
         ref_counts: &mut ClusterRefCounts<'_>,
         report: &mut RenderDiagnostics,
-    ) -> Vec<(Arc<str>, ClusterRefSite)> {
+    ) -> Vec<(Arc<str>, ClusterRefPosition)> {
         let mut route_context = RouteContext::new(context.view);
         let route_host = RouteHost {
             tags: &self.tags,
@@ -291,7 +292,7 @@ impl CachedVirtualHost {
             let mut body = Vec::new();
             route::write(entry, route_host, &mut route_context, &mut body);
             self.rows.push(CachedRoute {
-                key: precedence::key(entry),
+                key: precedence::sort_key(entry),
                 is_loop: redirect::is_loop(entry, hostname, context.secure),
                 body: Bytes::from(body),
             });
@@ -305,10 +306,10 @@ impl CachedVirtualHost {
         }
         let mut references = route_context.cluster_refs;
         references.sort_unstable_by(|left, right| {
-            (&left.cluster, left.site).cmp(&(&right.cluster, right.site))
+            (&left.cluster, left.position).cmp(&(&right.cluster, right.position))
         });
-        references.dedup_by(|cluster_ref, right| {
-            cluster_ref.cluster == right.cluster && cluster_ref.site == right.site
+        references.dedup_by(|left, right| {
+            left.cluster == right.cluster && left.position == right.position
         });
         for cluster_ref in &references {
             ref_counts.acquire(
@@ -320,7 +321,7 @@ impl CachedVirtualHost {
         }
         references
             .into_iter()
-            .map(|cluster_ref| (cluster_ref.cluster, cluster_ref.site))
+            .map(|cluster_ref| (cluster_ref.cluster, cluster_ref.position))
             .collect()
     }
 
@@ -352,9 +353,9 @@ impl CachedVirtualHost {
                 xds_name: config_name,
                 resource: &attached.route.key,
             };
-            for (cluster, site) in &attached.cluster_refs {
+            for (cluster, position) in &attached.cluster_refs {
                 if let Some((service, reason)) = clusters.no_endpoints_reason(cluster) {
-                    site.report_no_endpoints(location, service, reason, report);
+                    position.report_no_endpoints(location, service, reason, report);
                 }
             }
         }

@@ -52,8 +52,8 @@ impl SidecarRenderer {
         features: DataplaneFeatures,
     ) -> Rendered {
         let updated = self.last.take().and_then(|mut last| {
-            let same = last.identity == identity && last.features == features;
-            (same && last.update(&view)).then_some(last)
+            let same_inputs = last.identity == identity && last.features == features;
+            (same_inputs && last.update(&view)).then_some(last)
         });
         let last = match updated {
             Some(mut last) => {
@@ -92,8 +92,8 @@ impl CachedSidecar {
         let Some(changes) = view.changes_since(&self.view) else {
             return false;
         };
-        let removed = outbound::keys_for_hostnames(&self.view, &changes.names);
-        let added = outbound::keys_for_hostnames(view, &changes.names);
+        let removed = outbound::keys_for_hostnames(&self.view, &changes.hostnames);
+        let added = outbound::keys_for_hostnames(view, &changes.hostnames);
         let outbounds = &self.sidecar.outbounds;
         let Some(mut keys) = outbounds
             .keys_for_services(&changes.services)
@@ -102,8 +102,8 @@ impl CachedSidecar {
             return false;
         };
         keys.retain(|key| !removed.contains(key));
-        let endpoints_only =
-            changes.names.is_empty() && only_endpoints_changed(&self.view, view, &changes.services);
+        let endpoints_only = changes.hostnames.is_empty()
+            && only_endpoints_changed(&self.view, view, &changes.services);
         if endpoints_only && self.update_endpoints(view, &keys) {
             return true;
         }
@@ -118,7 +118,7 @@ impl CachedSidecar {
             }
             same_layout
         });
-        replaced && (changes.names.is_empty() || self.update_hostnames(view, &removed, &added))
+        replaced && (changes.hostnames.is_empty() || self.update_hostnames(view, &removed, &added))
     }
 
     /// Renders only the load assignments of these outbounds. Returns `false` if that is not
@@ -339,15 +339,16 @@ fn owners_by_resource(
     keys: OutboundKeys,
     rendered: Vec<RenderedOutbound>,
 ) -> BTreeMap<XdsResourceKey, BTreeMap<OutboundKey, XdsResource>> {
-    let mut all: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    let mut owners: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for (outbound_key, rendered) in keys.into_iter().zip(rendered) {
         for (key, resource) in by_name(rendered.resources) {
-            all.entry(key)
+            owners
+                .entry(key)
                 .or_default()
                 .insert(outbound_key.clone(), resource);
         }
     }
-    all
+    owners
 }
 
 /// Replaces the ECDS-form resources of the listener `before` with those of `after`. Unchanged

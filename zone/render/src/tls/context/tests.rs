@@ -188,7 +188,7 @@ fn external_upstream_without_ca_only_sets_sni() {
 fn external_upstream_with_ca_verifies_san() {
     let tls = ExternalTls {
         host: "httpbin.com",
-        ca: Some(Pem::Given(CA.as_bytes())),
+        ca: Some(Pem::Data(CA.as_bytes())),
         ..ExternalTls::default()
     };
     let expected = |name: &str| {
@@ -236,10 +236,7 @@ fn external_upstream_with_ca_verifies_san() {
 fn external_upstream_presents_client_certificate() {
     let tls = ExternalTls {
         host: "httpbin.com",
-        client: Some((
-            Pem::Given(CERTIFICATE.as_bytes()),
-            Pem::Given(KEY.as_bytes()),
-        )),
+        client: Some((Pem::Data(CERTIFICATE.as_bytes()), Pem::Data(KEY.as_bytes()))),
         ..ExternalTls::default()
     };
     assert_eq!(
@@ -259,8 +256,8 @@ fn external_upstream_presents_client_certificate() {
 fn absent_secrets_are_replaced_by_placeholders() {
     let tls = ExternalTls {
         host: "httpbin.com",
-        ca: Some(Pem::Absent),
-        client: Some((Pem::Given(CERTIFICATE.as_bytes()), Pem::Absent)),
+        ca: Some(Pem::Unavailable),
+        client: Some((Pem::Data(CERTIFICATE.as_bytes()), Pem::Unavailable)),
         skip_hostname_verification: true,
         ..ExternalTls::default()
     };
@@ -291,21 +288,21 @@ fn invalid_external_tls_reports_field() {
     for (tls, field) in [
         (
             ExternalTls {
-                ca: Some(Pem::Given(KEY.as_bytes())),
+                ca: Some(Pem::Data(KEY.as_bytes())),
                 ..plain
             },
             "caCert",
         ),
         (
             ExternalTls {
-                client: Some((Pem::Given(CA.as_bytes()), Pem::Given(KEY.as_bytes()))),
+                client: Some((Pem::Data(CA.as_bytes()), Pem::Data(KEY.as_bytes()))),
                 ..plain
             },
             "clientCert",
         ),
         (
             ExternalTls {
-                client: Some((Pem::Given(CERTIFICATE.as_bytes()), Pem::Given(b""))),
+                client: Some((Pem::Data(CERTIFICATE.as_bytes()), Pem::Data(b""))),
                 ..plain
             },
             "clientKey",

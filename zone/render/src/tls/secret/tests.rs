@@ -25,7 +25,7 @@ fn base64(text: &str) -> String {
     let secret = Secret {
         name: String::new(),
         r#type: Some(Type::TlsCertificate(TlsCertificate {
-            private_key: source(Specifier::InlineBytes(text.as_bytes().to_vec())),
+            private_key: data_source(Specifier::InlineBytes(text.as_bytes().to_vec())),
             ..TlsCertificate::default()
         })),
     };

@@ -211,11 +211,11 @@ fn lease_change(address: u8, lease: Option<(&str, bool)>) -> (ResourceKey, Optio
     (VipLeases::key(address), resource)
 }
 
-fn cidr_change(range: &str, were_used: bool) -> (ResourceKey, Option<Arc<Resource>>) {
-    let configured = VipCidrs::parse([range]).unwrap();
-    let ranges = ActiveVipCidrs::default();
-    let ranges = ranges.switch_to(configured, were_used, jiff::Timestamp::UNIX_EPOCH);
-    (ActiveVipCidrs::key(), Some(Arc::new(ranges.to_resource())))
+fn cidr_change(cidr: &str, keep_previous: bool) -> (ResourceKey, Option<Arc<Resource>>) {
+    let configured = VipCidrs::parse([cidr]).unwrap();
+    let active = ActiveVipCidrs::default();
+    let active = active.switch_to(configured, keep_previous, jiff::Timestamp::UNIX_EPOCH);
+    (ActiveVipCidrs::key(), Some(Arc::new(active.to_resource())))
 }
 
 /// Builds the proxy's view from a fresh index. Replays only the removed services, to restore their

@@ -6,7 +6,7 @@ use torii_proto::descriptor;
 use torii_render::tls::{CaBundle, SecretString, secret};
 use torii_render::{Rendered, TypeUrl};
 
-use super::{ALLOW_WEB, DELAY, LIMIT, OFF, PERMISSIVE, STRICT, dataplane, rendered};
+use super::{ALLOW_WEB, DELAY, LIMIT, MTLS_OFF, PERMISSIVE, STRICT, dataplane, rendered};
 use crate::support;
 
 /// Builds a static bootstrap in which the referenced secrets are static too.
@@ -23,7 +23,7 @@ fn bootstrap(rendered: &Rendered) -> Value {
         .each_ref()
         .map(|resource| descriptor::to_json(TypeUrl::Secret.as_str(), &resource.body).unwrap());
     let all = |type_url| {
-        support::of_type(&rendered.resources, type_url)
+        support::resources_as_json(&rendered.resources, type_url)
             .into_iter()
             .map(|(_, json)| json)
             .collect::<Vec<_>>()
@@ -52,7 +52,7 @@ fn envoy_accepts_inbounds_of_every_protocol_and_mode() {
         })
         .collect();
     let dataplane = dataplane(&inbounds.join(", "));
-    let odd = DELAY
+    let special_characters = DELAY
         .replace("name: delay", "name: odd")
         .replace("service: web", r"service: 'a(b|[c]\d{1}*+?^$.', version: '*'")
         .replace(
@@ -64,19 +64,26 @@ fn envoy_accepts_inbounds_of_every_protocol_and_mode() {
         "transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}, inbound:",
     );
     for (mesh, dataplane) in [
-        (OFF, &dataplane),
+        (MTLS_OFF, &dataplane),
         (STRICT, &dataplane),
         (PERMISSIVE, &dataplane),
         (PERMISSIVE, &transparent),
     ] {
         for permissions in [&[][..], &[ALLOW_WEB]] {
-            let documents = [&[mesh, dataplane, DELAY, &odd, LIMIT], permissions].concat();
+            let documents = [
+                &[mesh, dataplane, DELAY, &special_characters, LIMIT],
+                permissions,
+            ]
+            .concat();
             let rendered = rendered(&documents);
             assert_eq!(rendered.errors, []);
             let served = rendered.resources.of_type(TypeUrl::Listener);
             let served = served.filter(|resource| resource.name.starts_with("inbound:127."));
             assert_eq!(served.count(), 5);
-            assert_eq!(support::refusal(&envoy, bootstrap(&rendered)), None);
+            assert_eq!(
+                support::validation_error(&envoy, bootstrap(&rendered)),
+                None
+            );
         }
     }
 }

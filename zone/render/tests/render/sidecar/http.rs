@@ -5,13 +5,14 @@ use serde_json::json;
 use torii_render::TypeUrl;
 
 use super::{
-    DELAY, LIMIT, OFF, inbound, manager, noop_fault_filter, noop_rate_limit_filter, rendered, typed,
+    DELAY, LIMIT, MTLS_OFF, inbound, manager, noop_fault_filter, noop_rate_limit_filter, rendered,
+    typed_filter,
 };
-use crate::support::of_type;
+use crate::support::resources_as_json;
 
 #[test]
 fn http_inbound_applies_faults_and_rate_limits_by_source() {
-    let manager = manager(&[OFF, &inbound("http"), DELAY, LIMIT]);
+    let manager = manager(&[MTLS_OFF, &inbound("http"), DELAY, LIMIT]);
     let from_web = json!([{
         "name": "x-kuma-tags",
         "stringMatch": {"safeRegex": {"regex": r".*&kuma\.io/service=([^&]*,)?web[,&].*"}},
@@ -43,7 +44,7 @@ fn http_inbound_applies_faults_and_rate_limits_by_source() {
         "httpFilters": [
             noop_fault_filter(),
             noop_rate_limit_filter(),
-            typed("envoy.filters.http.router", "envoy.extensions.filters.http.router.v3.Router", json!({})),
+            typed_filter("envoy.filters.http.router", "envoy.extensions.filters.http.router.v3.Router", json!({})),
         ],
         "routeConfig": {
             "name": "inbound:backend",
@@ -73,26 +74,27 @@ fn http_inbound_applies_faults_and_rate_limits_by_source() {
 
 #[test]
 fn grpc_inbound_has_stats_filter_and_uses_http2() {
-    let documents = [OFF, &inbound("GRPC")];
+    let documents = [MTLS_OFF, &inbound("GRPC")];
     let manager = manager(&documents);
     assert_eq!(
         manager["httpFilters"],
         json!([
-            typed(
+            typed_filter(
                 "envoy.filters.http.grpc_stats",
                 "envoy.extensions.filters.http.grpc_stats.v3.FilterConfig",
                 json!({"emitFilterState": true}),
             ),
             noop_fault_filter(),
             noop_rate_limit_filter(),
-            typed(
+            typed_filter(
                 "envoy.filters.http.router",
                 "envoy.extensions.filters.http.router.v3.Router",
                 json!({})
             ),
         ])
     );
-    let cluster = &of_type(&rendered(&documents).resources, TypeUrl::Cluster)["localhost:9090"];
+    let cluster =
+        &resources_as_json(&rendered(&documents).resources, TypeUrl::Cluster)["localhost:9090"];
     let options = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
     assert_eq!(
         cluster["typedExtensionProtocolOptions"][options],

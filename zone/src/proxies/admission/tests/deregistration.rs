@@ -39,7 +39,7 @@ async fn self_registered_dataplane_is_deleted_with_last_stream() {
     let key = second.key.clone();
     stop_gracefully(&zone, second);
     zone.wait_until(|| stored(&zone, "gw").is_none()).await;
-    zone.wait_until(|| zone.admission.reports.get(&key).is_none())
+    zone.wait_until(|| zone.admission.status_table.get(&key).is_none())
         .await;
     assert!(
         zone.store
@@ -57,7 +57,7 @@ async fn lost_proxy_is_reported_until_dataplane_is_deleted() {
         ProxyInventory::new(
             zone.admission.engine.status(),
             zone.admission.snapshots.clone(),
-            zone.admission.reports.clone(),
+            zone.admission.status_table.clone(),
         )
     };
     let reason = |inventory: &ProxyInventory| {
@@ -69,13 +69,13 @@ async fn lost_proxy_is_reported_until_dataplane_is_deleted() {
     let stream = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     let reporter = zone
         .admission
-        .reports
+        .status_table
         .open(stream.key.clone(), String::new());
     reporter.set_disconnect_reason(DisconnectReason::Lost("cut".to_owned()));
     drop((reporter, stream));
     zone.wait_for_deregistration("gw").await;
     zone.wait_for_engine().await;
-    let lost = Some((false, "its connection was lost: cut".to_owned()));
+    let lost = Some((false, "connection lost: cut".to_owned()));
     assert_eq!(reason(&inventory()), lost);
 
     let rejected = register(&zone, "gw", &expired_token("gw"), "edge").await;
@@ -98,10 +98,12 @@ async fn zone_is_idle_when_no_connected_proxy_has_pending_config() {
     let inventory = ProxyInventory::new(
         admission.engine.status(),
         admission.snapshots.clone(),
-        admission.reports.clone(),
+        admission.status_table.clone(),
     );
     let stream = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
-    let reporter = admission.reports.open(stream.key.clone(), String::new());
+    let reporter = admission
+        .status_table
+        .open(stream.key.clone(), String::new());
     let progress = ProxyProgress {
         pending: true,
         ..ProxyProgress::default()
@@ -162,18 +164,18 @@ async fn inbounds_stay_ready_on_mass_disconnect() {
                 &instance,
             )
         };
-        let held: Vec<_> = connected.iter().map(|name| open(name).unwrap()).collect();
+        let watches: Vec<_> = connected.iter().map(|name| open(name).unwrap()).collect();
         for name in ["a", "b", "c"] {
             disconnects.begin(id(name), Duration::ZERO);
         }
         let reconciler = DeregistrationReconciler {
             disconnects,
             snapshots,
-            reports: zone.admission.reports.clone(),
+            status_table: zone.admission.status_table.clone(),
             engine: zone.admission.engine.clone(),
         };
         let plan = reconciler.reconcile(&zone.store.view(), clock::now());
-        drop(held);
+        drop(watches);
         plan.proposal.changes.len()
     };
     assert_eq!(
@@ -242,7 +244,7 @@ async fn zone_shutdown_keeps_dataplanes() {
 #[tokio::test]
 async fn graceful_shutdown_deregisters_immediately() {
     let mut zone = TestZone::synced().await;
-    zone.admission.grace = Duration::from_secs(3600);
+    zone.admission.grace_period = Duration::from_secs(3600);
     let stream = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     stream.client_closed.cancel();
     stop_gracefully(&zone, stream);

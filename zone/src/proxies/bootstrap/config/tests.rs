@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::{BootstrapProxyType, Settings, document};
+use super::{BootstrapProxyType, Settings, build_bootstrap};
 use crate::proxies::bootstrap::request::BootstrapRequest;
 
 fn request() -> BootstrapRequest {
@@ -33,7 +33,7 @@ fn settings(host: &str, proxy_type: BootstrapProxyType) -> Settings<'_> {
 
 #[test]
 fn gateway_gets_listener_runtime_layer_and_connection_limit() {
-    let document = document(
+    let document = build_bootstrap(
         &request(),
         &settings("127.0.0.21", BootstrapProxyType::Gateway),
     );
@@ -52,7 +52,7 @@ fn gateway_gets_listener_runtime_layer_and_connection_limit() {
 fn delta_xds_is_used_when_agent_announces_feature() {
     let mut request = request();
     let api = |request: &BootstrapRequest| {
-        document(
+        build_bootstrap(
             request,
             &settings("127.0.0.21", BootstrapProxyType::Gateway),
         )["dynamicResources"]["adsConfig"]["apiType"]
@@ -66,8 +66,8 @@ fn delta_xds_is_used_when_agent_announces_feature() {
 #[test]
 fn ads_cluster_uses_dns_only_for_hostnames() {
     let kind = |host| {
-        document(&request(), &settings(host, BootstrapProxyType::Gateway))["staticResources"]["clusters"][1]
-            ["type"]
+        build_bootstrap(&request(), &settings(host, BootstrapProxyType::Gateway))["staticResources"]
+            ["clusters"][1]["type"]
             .clone()
     };
     assert_eq!(kind("127.0.0.21"), "STATIC");
@@ -76,7 +76,7 @@ fn ads_cluster_uses_dns_only_for_hostnames() {
 
 #[test]
 fn only_sidecars_get_stats_tags() {
-    let document = |proxy_type| document(&request(), &settings("127.0.0.21", proxy_type));
+    let document = |proxy_type| build_bootstrap(&request(), &settings("127.0.0.21", proxy_type));
     assert!(
         document(BootstrapProxyType::Gateway)
             .get("statsConfig")
@@ -87,7 +87,7 @@ fn only_sidecars_get_stats_tags() {
 
 #[test]
 fn ingress_has_no_mesh_and_sets_proxy_type() {
-    let document = document(
+    let document = build_bootstrap(
         &request(),
         &settings("127.0.0.21", BootstrapProxyType::Ingress),
     );
@@ -111,7 +111,7 @@ fn ingress_has_no_mesh_and_sets_proxy_type() {
 fn ingress_gets_tunnel_extensions_when_agent_and_envoy_support_them() {
     let mut request = request();
     let extensions = |request: &BootstrapRequest, proxy_type| {
-        document(request, &settings("127.0.0.21", proxy_type))["bootstrapExtensions"].clone()
+        build_bootstrap(request, &settings("127.0.0.21", proxy_type))["bootstrapExtensions"].clone()
     };
     assert!(extensions(&request, BootstrapProxyType::Ingress).is_null());
     request.features.push("torii-tunnels".to_owned());
@@ -119,7 +119,7 @@ fn ingress_gets_tunnel_extensions_when_agent_and_envoy_support_them() {
     assert!(extensions(&request, BootstrapProxyType::Ingress).is_null());
     request.version = json!({"envoy": {"version": "1.40.0"}});
     assert!(extensions(&request, BootstrapProxyType::Sidecar).is_null());
-    let document = document(
+    let document = build_bootstrap(
         &request,
         &settings("127.0.0.21", BootstrapProxyType::Ingress),
     );
@@ -140,7 +140,7 @@ fn debug_output_omits_token() {
 
 #[test]
 fn bootstrap_matches_envoy_schema() {
-    let document = document(
+    let document = build_bootstrap(
         &request(),
         &settings("127.0.0.21", BootstrapProxyType::Gateway),
     );
@@ -155,7 +155,7 @@ fn bootstrap_matches_envoy_schema() {
 fn access_log_socket_path_is_set_in_node_metadata() {
     let mut request = request();
     let node = |request: &BootstrapRequest| {
-        document(
+        build_bootstrap(
             request,
             &settings("127.0.0.21", BootstrapProxyType::Gateway),
         )["node"]["metadata"]
@@ -174,7 +174,7 @@ fn access_log_socket_path_is_set_in_node_metadata() {
 fn admin_api_blocks_config_dump_and_quit() {
     let mut request = request();
     let paths = |request: &BootstrapRequest| {
-        let document = document(
+        let document = build_bootstrap(
             request,
             &settings("127.0.0.21", BootstrapProxyType::Gateway),
         );

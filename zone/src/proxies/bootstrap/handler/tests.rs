@@ -116,7 +116,7 @@ async fn status_code_indicates_whether_to_retry() {
             "another name",
             with(valid(), "name", json!("x")),
             403,
-            "for the proxy",
+            "is for proxy",
         ),
         (
             "no resource",

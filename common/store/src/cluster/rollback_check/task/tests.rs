@@ -15,7 +15,7 @@ use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;
 use crate::handle::Store;
 use crate::raft::types::Types;
-use crate::sim::simulated::SimMachine;
+use crate::sim::simulated::SimHost;
 
 use super::*;
 
@@ -72,22 +72,22 @@ async fn late_greater_vote_is_adopted_before_node_becomes_active() {
     let config =
         StoreConfig::replicated(&a, members, "/simulated", StoreKeys::from_secret([7; 32]));
     let transport = PeerTransport::messages(peers.clone());
-    let machine = SimMachine::new(1);
-    let store = Store::open_simulated(config, transport, &machine);
+    let host = SimHost::new(1);
+    let store = Store::open_simulated(config, transport, &host);
     let store = store.await.unwrap();
     let query = RollbackCheckRequest {
         from: b.id,
         acked: None,
     };
     let query = PeerRpc::RollbackCheck(codec::encode(&query).unwrap().into());
-    let own = store.handle_rpc(a.id, query).await.unwrap();
-    let own: RollbackCheckResponse = codec::decode(&own).unwrap();
-    let start = own.position.last;
+    let local = store.handle_rpc(a.id, query).await.unwrap();
+    let local: RollbackCheckResponse = codec::decode(&local).unwrap();
+    let start = local.position.last;
 
     // Node b is the leader and has one more entry. It has found c unresponsive for a long time.
     let leader_vote = Vote::new_committed(2, b.id);
     let entry = LogId::new(CommittedLeaderId::new(2, b.id), 1);
-    let mut response = own.clone();
+    let mut response = local.clone();
     response.position.vote = leader_vote;
     response.position.last = Some(entry);
     response.unresponsive_for = BTreeMap::from([(c.id, Duration::from_secs(3600))]);
@@ -105,7 +105,7 @@ async fn late_greater_vote_is_adopted_before_node_becomes_active() {
 
     // Node c returns with a greater vote. A second request to c shows that the first response was
     // processed.
-    let mut response = own.clone();
+    let mut response = local.clone();
     response.position.vote = Vote::new(9, c.id);
     peers.set_response(&c, response);
     while peers.request_count(&c) < 2 {

@@ -8,11 +8,11 @@ use proptest::prelude::*;
 use super::super::*;
 use crate::session::warming::warms_on_endpoints;
 
-pub(super) fn body_contains(resource: &XdsResource, word: &str) -> bool {
+pub(super) fn body_contains(resource: &XdsResource, needle: &str) -> bool {
     resource
         .body
-        .windows(word.len())
-        .any(|window| window == word.as_bytes())
+        .windows(needle.len())
+        .any(|window| window == needle.as_bytes())
 }
 
 #[derive(Default)]
@@ -92,12 +92,12 @@ impl Envoy {
         };
         queue.push_back(ack);
         self.outbox.extend(follow_ups);
-        self.release();
+        self.release_delayed_acks();
         Ok(())
     }
 
     /// Releases the delayed CDS ACKs once all clusters are warm.
-    pub(super) fn release(&mut self) {
+    pub(super) fn release_delayed_acks(&mut self) {
         if !self.clusters.values().any(|cluster| cluster.warming) {
             self.outbox.append(&mut self.delayed_acks);
         }

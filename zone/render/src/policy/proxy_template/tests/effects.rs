@@ -3,7 +3,7 @@
 
 use super::*;
 
-fn manager(change: &str) -> String {
+fn manager_patch(change: &str) -> String {
     format!(
         "  - networkFilter:
       match: {{name: envoy.filters.network.http_connection_manager, listenerName: 'edge:HTTP:8080'}}
@@ -16,11 +16,11 @@ fn manager(change: &str) -> String {
 /// Protobuf does not distinguish default values from unset fields.
 #[test]
 fn patch_can_set_default_values() {
-    let set = manager(
+    let set = manager_patch(
         "mergeSlashes: true, http2ProtocolOptions: {allowConnect: true}, commonHttpProtocolOptions: \
          {headersWithUnderscoresAction: REJECT_REQUEST, idleTimeout: 5s}",
     );
-    let reset = manager(
+    let reset = manager_patch(
         "mergeSlashes: false, http2ProtocolOptions: {allowConnect: false}, commonHttpProtocolOptions: \
          {headersWithUnderscoresAction: ALLOW}",
     );
@@ -54,7 +54,7 @@ fn patch_can_set_default_values_on_clusters_and_virtual_hosts() {
 
 #[test]
 fn null_clears_list_so_it_can_be_reordered() {
-    let filters = |list: &str| {
+    let route_prefixes = |list: &str| {
         let routes = json_of(&modified(list), TypeUrl::Route, ROUTES);
         let routes = routes["virtualHosts"][0]["routes"]
             .as_array()
@@ -69,9 +69,9 @@ fn null_clears_list_so_it_can_be_reordered() {
         format!("  - virtualHost: {{match: {{name: '*'}}, operation: patch, value: '{value}'}}\n")
     };
     let appended = host(&format!("{{routes: [{}]}}", route("/new")));
-    assert_eq!(filters(&appended), ["/", "/new"]);
+    assert_eq!(route_prefixes(&appended), ["/", "/new"]);
     let replaced = host("{routes: null}") + &host(&format!("{{routes: [{all}]}}"));
-    assert_eq!(filters(&replaced), ["/new", "/"]);
+    assert_eq!(route_prefixes(&replaced), ["/new", "/"]);
 }
 
 /// A load balancer sends the PROXY header before the client's first bytes.

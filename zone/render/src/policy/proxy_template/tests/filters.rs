@@ -94,16 +94,16 @@ fn http_filters_are_added_and_removed_in_every_manager() {
 
 #[test]
 fn filters_are_matched_by_listener_origin_and_tags() {
-    let with = |matcher: &str| {
+    let add_filter_matching = |matcher: &str| {
         modified(&format!(
             "  - httpFilter: {{match: {{{matcher}}}, operation: addFirst, value: 'name: new'}}"
         ))
     };
-    let snapshot = with("listenerTags: {kuma.io/service: web}");
+    let snapshot = add_filter_matching("listenerTags: {kuma.io/service: web}");
     assert_eq!(http(&snapshot, EDGE), http(&gateway(), EDGE));
     assert_eq!(http(&snapshot, "inbound")[0][0], "new");
-    assert_eq!(with("origin: inbound"), gateway());
-    assert_ne!(with("origin: gateway"), gateway());
+    assert_eq!(add_filter_matching("origin: inbound"), gateway());
+    assert_ne!(add_filter_matching("origin: gateway"), gateway());
 }
 
 #[test]

@@ -37,22 +37,22 @@ fn host_is_added_to_rds_and_inline_route_configurations() {
 
 #[test]
 fn route_configuration_is_matched_by_name_or_origin() {
-    let only = |matcher: &str| {
+    let add_host_matching = |matcher: &str| {
         modified(&format!(
             "  - virtualHost: {{match: {{{matcher}}}, operation: add, value: {ADDED}}}"
         ))
     };
-    let snapshot = only("routeConfigurationName: 'edge:HTTP:8080:*'");
+    let snapshot = add_host_matching("routeConfigurationName: 'edge:HTTP:8080:*'");
     assert_eq!(
         (hosts(&snapshot).len(), inline_hosts(&snapshot).len()),
         (2, 1)
     );
-    let snapshot = only("routeConfigurationName: 'inbound:web'");
+    let snapshot = add_host_matching("routeConfigurationName: 'inbound:web'");
     assert_eq!(
         (hosts(&snapshot).len(), inline_hosts(&snapshot).len()),
         (1, 2)
     );
-    assert_eq!(only("origin: inbound"), gateway());
+    assert_eq!(add_host_matching("origin: inbound"), gateway());
 }
 
 #[test]

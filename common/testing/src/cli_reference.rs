@@ -5,15 +5,15 @@
 
 use clap::{Arg, Command};
 
-use super::page::{code, escape, table};
+use crate::reference_page::{code, escape, table};
 
 /// Column titles for [`rows`].
-pub(crate) const COLUMNS: [&str; 4] = ["Argument", "Variable", "Default", "Description"];
+pub const COLUMNS: [&str; 4] = ["Argument", "Variable", "Default", "Description"];
 
 /// Renders a section for `command` and for each visible command below it.
 ///
 /// A command that has all of the `shared` rows gets `shared_note` in their place.
-pub(crate) fn sections(command: &Command, shared: &[[String; 4]], shared_note: &str) -> String {
+pub fn sections(command: &Command, shared: &[[String; 4]], shared_note: &str) -> String {
     let name = command.get_bin_name().unwrap_or_else(|| command.get_name());
     let level = "#".repeat(name.split(' ').count().max(2));
     let mut blocks = vec![format!("{level} {name}")];
@@ -50,18 +50,18 @@ pub(crate) fn sections(command: &Command, shared: &[[String; 4]], shared_note: &
 }
 
 /// Returns a table row for each of the [`arguments`].
-pub(crate) fn rows(command: &Command) -> Vec<[String; 4]> {
+pub fn rows(command: &Command) -> Vec<[String; 4]> {
     arguments(command).map(row).collect()
 }
 
 /// Returns the visible arguments of a built command, except `--help`.
-pub(crate) fn arguments(command: &Command) -> impl Iterator<Item = &Arg> {
+pub fn arguments(command: &Command) -> impl Iterator<Item = &Arg> {
     let arguments = command.get_arguments();
     arguments.filter(|argument| !argument.is_hide_set() && argument.get_id() != "help")
 }
 
 /// Returns the syntax, environment variable, default and description of an argument.
-pub(crate) fn row(argument: &Arg) -> [String; 4] {
+pub fn row(argument: &Arg) -> [String; 4] {
     let short = argument.get_short().map(|short| format!("-{short}"));
     let syntax = code(short.into_iter().chain([argument.to_string()]));
     let variable = code(argument.get_env().map(|name| name.to_string_lossy()));
