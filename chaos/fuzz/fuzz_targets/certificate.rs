@@ -7,6 +7,6 @@ use torii_auth::tls::{CertificateInfo, certificates_from_pem};
 
 fuzz_target!(|data: &[u8]| {
     for certificate in certificates_from_pem(data).unwrap_or_default() {
-        let _ = CertificateInfo::read(&certificate);
+        let _ = CertificateInfo::parse(&certificate);
     }
 });

@@ -13,5 +13,5 @@ fuzz_target!(|data: &[u8]| {
         return;
     };
     let resources = response.resources.len();
-    assert_eq!(incoming(response).items.len(), resources);
+    assert_eq!(decode_response(response).items.len(), resources);
 });

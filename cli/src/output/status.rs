@@ -102,7 +102,7 @@ fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
 
 fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
     let mut table = TextTable::new(
-        &["ZONE", "GATEWAY", "STATE", "SENT", "ACKNOWLEDGED", "ENVOY"],
+        &["ZONE", "PROXY", "STATE", "SENT", "ACKNOWLEDGED", "ENVOY"],
         color,
     );
     for zone in zones {

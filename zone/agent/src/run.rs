@@ -122,7 +122,7 @@ impl AgentFlags {
             proxy_type = proxy.proxy_type.as_str(),
             mesh = proxy.mesh,
             name = proxy.name,
-            zone = %zone,
+            address = %zone,
             envoy = envoy_version.version,
             "fetching the Envoy bootstrap"
         );

@@ -87,7 +87,7 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
     if !published.is_empty() {
         let ports = format_port_set(&published).replace(' ', "");
         warn(format!(
-            "port {ports} is published by a container and would be redirected to the sidecar; to keep the container reachable, use --exclude-inbound-ports {ports}"
+            "port {ports} is published by a container and would be redirected to the sidecar. If it is a mesh service, set serviceAddress: 127.0.0.1. Otherwise exclude it, without mTLS, with --exclude-inbound-ports {ports}"
         ));
     }
     let other_ports = other_listener_ports(config, host);

@@ -47,7 +47,7 @@ pub enum ContextError {
     },
     /// The named context does not exist.
     #[error(
-        "context {name:?} not found in {}; available contexts: {} (a control plane adds its context on its first start)",
+        "context {name:?} not found in {}; available contexts: {} (add one with `torii context add`)",
         .path.display(), list(.available)
     )]
     Unknown {

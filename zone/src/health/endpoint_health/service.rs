@@ -122,7 +122,7 @@ impl DegradedService {
             ..
         } = self;
         let fix = if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
-            "check that the application is running and listens on that address, or delete its Dataplane if it was removed permanently"
+            "check that the application is running and listens on that address, set serviceAddress if it listens on another one, or delete its Dataplane if it was removed permanently"
         } else {
             "check that it is running and that the proxy is allowed to connect to it"
         };

@@ -122,7 +122,7 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
     );
     assert_eq!(
         problem.reason,
-        "10.0.0.1:80 of service shop is unreachable since 1970-01-01 00:00:01Z (1 of 2 endpoints): check that the application is running and listens on that address, or delete its Dataplane if it was removed permanently"
+        "10.0.0.1:80 of service shop is unreachable since 1970-01-01 00:00:01Z (1 of 2 endpoints): check that the application is running and listens on that address, set serviceAddress if it listens on another one, or delete its Dataplane if it was removed permanently"
     );
 
     let recovered = [cluster(SHOP, &[("10.0.0.1", 80, 1, 0)])];

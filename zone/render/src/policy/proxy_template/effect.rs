@@ -41,7 +41,7 @@ impl Effect {
     pub(super) fn reason(self) -> Option<&'static str> {
         match self {
             Self::NoMatch => Some(
-                "has no effect: 'match' selects no resource of this gateway. Run `torii inspect` to list its resources",
+                "has no effect: 'match' selects no resource of this gateway. Run `torii inspect proxy MESH/NAME` to list its resources",
             ),
             Self::Unchanged => {
                 Some("has no effect: the matched resources already have these values")
