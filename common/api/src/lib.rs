@@ -1,7 +1,7 @@
 //! REST API shared by the global and zone control planes: resources, tokens, batch apply and the
 //! watch stream.
 //!
-//! [`write`](write::write) is the only path by which users and controllers change the store. It
+//! [`resources::write`] is the only path by which users and controllers change the store. It
 //! authorizes, decodes, applies defaults, validates and proposes. The crate knows only the
 //! [`Mode`](torii_resource::Mode) of the control plane that serves it. Mode-specific behavior is
 //! added through [`AdmissionHooks`] and extra routes.

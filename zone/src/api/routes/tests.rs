@@ -130,7 +130,7 @@ async fn status_reports_revision_and_sync_errors() {
         (&zone["revision"], &zone["connected"]),
         (&5.into(), &false.into())
     );
-    assert_eq!(zone["guard"], "another cluster");
+    assert_eq!(zone["fenceReason"], "another cluster");
     assert_eq!(zone["error"], "refused");
     fixture.zone.shutdown().await;
 }

@@ -161,7 +161,7 @@ async fn invalid_certificate_falls_back_to_last_known_good_across_restart() {
         let invalid = fixture.render();
         assert_eq!(invalid.resources, valid.resources);
         assert!(
-            reasons(&invalid).contains("the last known good version is still being served"),
+            reasons(&invalid).contains("serving the last known good version"),
             "{invalid:?}"
         );
     }
