@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::invariants::{Invariant, NodeView};
 
 /// The highest vote that the other nodes had on disk when the image was restored.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 struct MinVote {
     disk_restores: u32,
     vote: (u64, u64),
@@ -28,7 +28,12 @@ impl Invariant for StaleDiskVotes {
 
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for view in nodes {
-            let min_vote = self.min_votes.entry(view.node).or_default();
+            // A node that rejoins under a new ID has an empty disk and has never voted, so earlier
+            // restores on its host do not constrain it.
+            let min_vote = self.min_votes.entry(view.node).or_insert(MinVote {
+                disk_restores: view.disk_restores,
+                vote: (0, 0),
+            });
             if min_vote.disk_restores != view.disk_restores {
                 let others = nodes.iter().filter(|other| other.node != view.node);
                 *min_vote = MinVote {

@@ -1,6 +1,7 @@
 //! Tests that each invariant detects a violation.
 
 use torii_chaos::invariants::committed::CommittedLog;
+use torii_chaos::invariants::stale_disk::StaleDiskVotes;
 use torii_chaos::invariants::{DurableState, Invariant, NodeView, all, check};
 use torii_store::Digest;
 use torii_store::sim::simulated::{EntrySummary, LogPosition, NodeProbe};
@@ -245,6 +246,24 @@ fn stale_disk_detects_active_node_with_old_vote() {
         violated_invariant(&[first, checking, nodes]),
         Some(invariant)
     );
+}
+
+#[test]
+fn stale_disk_votes_ignores_node_that_rejoined_with_new_id() {
+    let mut candidate = node(2, &valid_log(), None);
+    candidate.durable.vote = Some((3, 2));
+    let mut rejoined = node(4, &valid_log(), None);
+    rejoined.disk_restores = 1;
+    let mut checker = StaleDiskVotes::default();
+    let before = [node(1, &valid_log(), None), candidate.clone()];
+    assert_eq!(checker.check(&before), Ok(()));
+    assert_eq!(
+        checker.check(&[rejoined.clone(), candidate.clone()]),
+        Ok(())
+    );
+
+    rejoined.disk_restores = 2;
+    assert!(checker.check(&[rejoined, candidate]).is_err());
 }
 
 #[test]
