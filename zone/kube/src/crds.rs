@@ -1,18 +1,28 @@
-//! CustomResourceDefinitions, generated from the resource registry.
+//! CustomResourceDefinitions, generated from the resource registry and from the MeshGatewayInstance
+//! type.
 //!
-//! The schemas declare only the fields that the API server needs, and preserve unknown fields.
-//! Validation is left to the webhook and the control plane, because tightening a schema makes
-//! existing objects that violate it impossible to delete (kubernetes §D).
+//! The schemas of registry kinds declare only the fields that the API server needs, and preserve
+//! unknown fields. Validation is left to the webhook and the control plane, because tightening a
+//! schema makes existing objects that violate it impossible to delete (kubernetes §D).
 
-mod instance;
+pub(crate) mod schema;
 #[cfg(test)]
 mod tests;
 
-use serde_json::{Value, json};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceColumnDefinition, CustomResourceDefinition, CustomResourceDefinitionNames,
+    CustomResourceDefinitionSpec, CustomResourceDefinitionVersion, CustomResourceSubresourceStatus,
+    CustomResourceSubresources, CustomResourceValidation, SelectableField,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::CustomResourceExt as _;
+use serde_json::json;
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Config, GlobalSecret, Secret};
 use torii_resource::registry::KINDS;
 use torii_resource::{Kind as _, Scope};
+
+use crate::gateway_instance::GatewayInstance;
 
 /// API group of all Torii custom resources.
 pub const GROUP: &str = "kuma.io";
@@ -20,14 +30,10 @@ pub const GROUP: &str = "kuma.io";
 pub const VERSION: &str = "v1alpha1";
 
 /// Returns all CRDs, sorted by name.
-pub fn definitions() -> Vec<Value> {
+pub fn definitions() -> Vec<CustomResourceDefinition> {
     let mut definitions: Vec<_> = kinds().map(definition).collect();
-    definitions.push(instance::definition());
-    definitions.sort_by(|a, b| {
-        a["metadata"]["name"]
-            .as_str()
-            .cmp(&b["metadata"]["name"].as_str())
-    });
+    definitions.push(instance_definition());
+    definitions.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     definitions
 }
 
@@ -55,6 +61,7 @@ pub fn plural(kind: &Descriptor) -> String {
 pub fn to_yaml() -> String {
     let mut yaml = String::new();
     for definition in definitions() {
+        let definition = json!(definition);
         yaml.push_str("---\n");
         // JSON is valid YAML, so the fallback only affects formatting.
         yaml.push_str(
@@ -64,126 +71,96 @@ pub fn to_yaml() -> String {
     yaml
 }
 
-fn definition(kind: &Descriptor) -> Value {
+/// Returns the CRD of MeshGatewayInstance, the only kind that exists solely on Kubernetes.
+fn instance_definition() -> CustomResourceDefinition {
+    let mut crd = GatewayInstance::crd();
+    crd.spec.names.list_kind = Some(format!("{}List", crd.spec.names.kind));
+    let versions = crd.spec.versions.iter_mut();
+    for root in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
+    {
+        // The derive macro requires `spec`, but existing objects may have none.
+        root.required = None;
+        root.title = None;
+        schema::normalize(root);
+    }
+    crd
+}
+
+fn definition(kind: &Descriptor) -> CustomResourceDefinition {
+    // Other mesh-scoped kinds have their mesh in a label.
+    let has_mesh_field = kind.scope == Scope::Mesh && !kind.is_opaque();
+    let version = CustomResourceDefinitionVersion {
+        name: VERSION.to_owned(),
+        served: true,
+        storage: true,
+        schema: Some(CustomResourceValidation {
+            open_api_v3_schema: Some(schema::registry_kind(kind.name, has_mesh_field)),
+        }),
+        subresources: Some(CustomResourceSubresources {
+            status: Some(CustomResourceSubresourceStatus(json!({}))),
+            scale: None,
+        }),
+        additional_printer_columns: Some(columns(kind)),
+        selectable_fields: has_mesh_field.then(|| {
+            vec![SelectableField {
+                json_path: ".mesh".to_owned(),
+            }]
+        }),
+        ..CustomResourceDefinitionVersion::default()
+    };
+    let plural = plural(kind);
+    // Skip short names that equal the plural. Some are just the REST plural without dashes.
+    let short_names = kind.short_names.iter().filter(|name| **name != plural);
+    let short_names: Vec<_> = short_names.map(|name| (*name).to_owned()).collect();
     let scope = if kind.namespaced {
         "Namespaced"
     } else {
         "Cluster"
     };
-    let mut properties = json!({
-        "spec": { "type": "object", "x-kubernetes-preserve-unknown-fields": true },
-        "status": status_schema(),
-    });
+    CustomResourceDefinition {
+        metadata: ObjectMeta {
+            name: Some(format!("{plural}.{GROUP}")),
+            ..ObjectMeta::default()
+        },
+        spec: CustomResourceDefinitionSpec {
+            group: GROUP.to_owned(),
+            names: CustomResourceDefinitionNames {
+                kind: kind.name.to_owned(),
+                list_kind: Some(format!("{}List", kind.name)),
+                plural,
+                singular: Some(kind.name.to_lowercase()),
+                categories: Some(vec!["kuma".to_owned()]),
+                short_names: Some(short_names).filter(|names| !names.is_empty()),
+            },
+            scope: scope.to_owned(),
+            versions: vec![version],
+            ..CustomResourceDefinitionSpec::default()
+        },
+        status: None,
+    }
+}
+
+/// Returns the columns that `kubectl get` prints.
+fn columns(kind: &Descriptor) -> Vec<CustomResourceColumnDefinition> {
+    let column = |name: &str, type_: &str, path: &str| CustomResourceColumnDefinition {
+        name: name.to_owned(),
+        type_: type_.to_owned(),
+        json_path: path.to_owned(),
+        ..CustomResourceColumnDefinition::default()
+    };
     let mut columns = Vec::new();
-    let mut selectable = Vec::new();
     if kind.scope == Scope::Mesh && kind.is_opaque() {
         columns.push(column("Mesh", "string", r".metadata.labels.kuma\.io/mesh"));
     } else if kind.scope == Scope::Mesh {
-        // The API server prunes undeclared fields, and most clients show no warning.
-        properties["mesh"] = json!({ "type": "string", "description": "Name of the mesh that this resource belongs to. Defaults to `default`." });
         columns.push(column("Mesh", "string", ".mesh"));
-        selectable.push(json!({ "jsonPath": ".mesh" }));
     }
-    columns.push(column(
-        "Accepted",
-        "string",
-        &condition_path("Accepted", "status"),
-    ));
+    let accepted = r#".status.conditions[?(@.type=="Accepted")].status"#;
+    columns.push(column("Accepted", "string", accepted));
     if !kind.is_opaque() {
+        let reason = r#".status.conditions[?(@.type=="Served")].reason"#;
         columns.push(column("Served", "string", ".status.served"));
-        columns.push(column(
-            "Reason",
-            "string",
-            &condition_path("Served", "reason"),
-        ));
+        columns.push(column("Reason", "string", reason));
     }
     columns.push(column("Age", "date", ".metadata.creationTimestamp"));
-    let mut version = json!({
-        "name": VERSION,
-        "served": true,
-        "storage": true,
-        "schema": { "openAPIV3Schema": {
-            "type": "object",
-            "description": format!("{} resource of the Torii control plane, compatible with Kuma.", kind.name),
-            "properties": properties,
-        } },
-        "subresources": { "status": {} },
-        "additionalPrinterColumns": columns,
-    });
-    if !selectable.is_empty() {
-        version["selectableFields"] = Value::from(selectable);
-    }
-    build_crd(kind.name, &plural(kind), kind.short_names, scope, version)
-}
-
-/// Builds a CRD with a single version.
-fn build_crd(kind: &str, plural: &str, short_names: &[&str], scope: &str, version: Value) -> Value {
-    let mut names = json!({
-        "kind": kind,
-        "listKind": format!("{kind}List"),
-        "plural": plural,
-        "singular": kind.to_lowercase(),
-        "categories": ["kuma"],
-    });
-    // Skip short names that equal the plural. Some are just the REST plural without dashes.
-    let short_names: Vec<_> = short_names.iter().filter(|name| **name != plural).collect();
-    if !short_names.is_empty() {
-        names["shortNames"] = json!(short_names);
-    }
-    json!({
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": { "name": format!("{plural}.{GROUP}") },
-        "spec": { "group": GROUP, "names": names, "scope": scope, "versions": [version] },
-    })
-}
-
-/// Returns the schema of the status that the controller writes. Unknown fields are preserved
-/// because Kuma's newer kinds have more.
-fn status_schema() -> Value {
-    json!({
-        "type": "object",
-        "x-kubernetes-preserve-unknown-fields": true,
-        "properties": {
-            "conditions": conditions_schema(),
-            "revision": {
-                "type": "integer",
-                "format": "int64",
-                "description": "Control plane revision at which this object was stored.",
-            },
-            "served": {
-                "type": "string",
-                "description": "Number of proxies that serve this resource out of those expected to, e.g. `2/3`.",
-            },
-        },
-    })
-}
-
-/// Returns the schema of a standard Kubernetes condition list, keyed by type.
-fn conditions_schema() -> Value {
-    json!({
-        "type": "array",
-        "x-kubernetes-list-type": "map",
-        "x-kubernetes-list-map-keys": ["type"],
-        "items": {
-            "type": "object",
-            "required": ["lastTransitionTime", "message", "reason", "status", "type"],
-            "properties": {
-                "lastTransitionTime": { "type": "string", "format": "date-time" },
-                "message": { "type": "string", "maxLength": 32768 },
-                "observedGeneration": { "type": "integer", "format": "int64", "minimum": 0 },
-                "reason": { "type": "string", "minLength": 1, "maxLength": 1024 },
-                "status": { "type": "string", "enum": ["True", "False", "Unknown"] },
-                "type": { "type": "string", "maxLength": 316 },
-            },
-        },
-    })
-}
-
-fn column(name: &str, r#type: &str, path: &str) -> Value {
-    json!({ "name": name, "type": r#type, "jsonPath": path })
-}
-
-fn condition_path(r#type: &str, field: &str) -> String {
-    format!(r#".status.conditions[?(@.type=="{type}")].{field}"#)
+    columns
 }

@@ -1,39 +1,30 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{definitions, to_yaml};
+use super::to_yaml;
+
+fn definitions() -> Vec<Value> {
+    super::definitions().iter().map(|crd| json!(crd)).collect()
+}
 
 fn crd_for(kind: &str) -> Value {
     let has_kind = |definition: &Value| definition["spec"]["names"]["kind"] == kind;
     definitions().into_iter().find(has_kind).unwrap()
 }
 
+/// Any of these would change or invalidate the objects that are already stored.
 #[test]
-fn crds_round_trip_through_kubernetes_type() {
-    for definition in definitions() {
-        let parsed: CustomResourceDefinition = serde_json::from_value(definition.clone()).unwrap();
-        let written = serde_json::to_value(parsed).unwrap();
-        assert_eq!(floats_to_integers(written), definition);
-    }
-}
-
-/// Converts whole floats back to integers. The Kubernetes CRD type stores all schema numbers as
-/// floats.
-fn floats_to_integers(value: Value) -> Value {
-    match value {
-        Value::Number(number) => number
-            .as_f64()
-            .filter(|float| float.fract() == 0.0)
-            .map_or(Value::Null, |float| Value::from(float as i64)),
-        Value::Array(items) => items.into_iter().map(floats_to_integers).collect(),
-        Value::Object(fields) => fields
-            .into_iter()
-            .map(|(key, value)| (key, floats_to_integers(value)))
-            .collect(),
-        other => other,
-    }
+fn instance_schema_has_no_required_spec_nulls_or_empty_defaults() {
+    let crd = crd_for("MeshGatewayInstance");
+    let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+    assert_eq!(schema["required"], Value::Null);
+    let text = schema.to_string();
+    assert!(!text.contains("nullable"), "{text}");
+    assert_eq!(text.matches(r#""default":"#).count(), 1, "{text}");
+    let service_type = &schema["properties"]["spec"]["properties"]["serviceType"];
+    assert_eq!(service_type["default"], "LoadBalancer");
 }
 
 #[test]
@@ -82,8 +73,8 @@ fn crd_scope_and_mesh_field_match_kind() {
 
 #[test]
 fn yaml_output_parses_to_same_crds() {
-    let parsed: Vec<Value> = serde_saphyr::from_multiple(&to_yaml()).unwrap();
-    assert_eq!(parsed, definitions());
+    let parsed: Vec<CustomResourceDefinition> = serde_saphyr::from_multiple(&to_yaml()).unwrap();
+    assert_eq!(parsed, super::definitions());
 }
 
 /// To regenerate the file, run `torii-kube crds > deploy/helm/torii/files/crds.yaml`.

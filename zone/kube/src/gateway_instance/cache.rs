@@ -147,7 +147,15 @@ impl InstanceCache {
                     object_id(&instance.metadata)
                 });
                 results.retain(|id, _| !removed.contains(id));
-                let gateway_of = |id| self.instances.as_ref()?.get(id)?.status["gateway"].as_str();
+                let gateway_of = |id| {
+                    self.instances
+                        .as_ref()?
+                        .get(id)?
+                        .status
+                        .as_ref()?
+                        .gateway
+                        .as_deref()
+                };
                 let mut affected = updated.clone();
                 for id in updated.iter().chain(&removed) {
                     affected.append(&mut self.duplicates.update(id, gateway_of(id)));

@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -285,7 +285,8 @@ async fn reconcile(
         input.state.pods_unavailable = pod_failures::is_unavailable(deployment);
     }
     let status = desired_for(&context, &input, now).status;
-    if status != input.instance.status {
+    if Some(&status) != input.instance.status.as_ref() {
+        let (before, status) = (json!(input.instance.status), json!(status));
         let collection = Collection::custom(PLURAL, Some(&input.id.0));
         let uid = input.instance.metadata.uid.as_deref().unwrap_or_default();
         let object = InvolvedObject::custom(GatewayInstance::KIND, (&input.id.0, &input.id.1, uid));
@@ -296,7 +297,7 @@ async fn reconcile(
         {
             // Emit Events only after the status is written, so that retries do not create
             // duplicates.
-            Ok(()) => (context.events).record_transitions(&object, &input.instance.status, &status),
+            Ok(()) => (context.events).record_transitions(&object, &before, &status),
             Err(error) if error.is_not_found() => {}
             Err(error) => {
                 tracing::debug!(%error, instance = input.id.1, "failed to update MeshGatewayInstance status; retrying");

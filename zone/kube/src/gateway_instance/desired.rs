@@ -3,14 +3,13 @@
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Service;
-use serde_json::Value;
 use torii_resource::tags::SERVICE;
 
 use super::deployment::DeploymentInput;
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::{ObservedDeployment, ObservedService};
 use super::service::build_service;
-use super::spec::{GatewayInstance, NamespaceMeta};
+use super::spec::{GatewayInstance, InstanceStatus, NamespaceMeta};
 use super::status::build_status;
 use super::token::TokenAnnotation;
 use crate::control_plane::ProxyKeys;
@@ -64,7 +63,7 @@ pub(crate) struct DesiredInstance {
     /// Claims of a new token that must be issued before the Deployment is applied.
     pub(crate) token: Option<TokenAnnotation>,
     /// Status to write to the instance.
-    pub(crate) status: Value,
+    pub(crate) status: InstanceStatus,
 }
 
 /// Computes the desired state of an instance. `last_error` is the error from the previous

@@ -1,81 +1,109 @@
-//! The MeshGatewayInstance custom resource (kubernetes §1.2).
+//! The MeshGatewayInstance custom resource (kubernetes §1.2, §1.3).
+//!
+//! The CRD is derived from these types, and `kubectl explain` shows their doc comments. After a
+//! change, run `torii-kube crds > deploy/helm/torii/files/crds.yaml`.
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::ResourceRequirements;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use serde::{Deserialize, Serialize};
+use k8s_openapi::api::core::v1::{LoadBalancerStatus, ResourceRequirements};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference};
+use kube::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 
 use super::observed::trimmed_metadata;
-use crate::crds::{GROUP, VERSION};
+use crate::crds::{GROUP, VERSION, schema};
 use crate::proxy::ProxyAnnotations;
 
-/// A MeshGatewayInstance object.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(from = "StoredInstance")]
-pub(crate) struct GatewayInstance {
-    /// Standard object metadata.
-    pub(crate) metadata: ObjectMeta,
-    /// Parsed spec, or the default if parsing failed.
-    pub(crate) spec: InstanceSpec,
-    /// Error from parsing the spec.
+/// Desired pods and Service of an instance.
+#[derive(Clone, Debug, Default, PartialEq, CustomResource, Deserialize, Serialize, JsonSchema)]
+#[kube(
+    group = "kuma.io",
+    version = "v1alpha1",
+    kind = "MeshGatewayInstance",
+    root = "GatewayInstance",
+    doc = "MeshGatewayInstance manages a Deployment and a Service that serve a MeshGateway.",
+    namespaced,
+    category = "kuma",
+    shortname = "mgi",
+    status = "InstanceStatus",
+    derive = "Default",
+    derive = "PartialEq",
+    scale(
+        spec_replicas_path = ".spec.replicas",
+        status_replicas_path = ".status.replicas",
+        label_selector_path = ".status.selector"
+    ),
+    printcolumn(name = "Gateway", type_ = "string", json_path = ".status.gateway"),
+    printcolumn(name = "Address", type_ = "string", json_path = ".status.address"),
+    printcolumn(name = "Serving", type_ = "string", json_path = ".status.serving"),
+    printcolumn(
+        name = "Ready",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="Ready")].status"#
+    ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="Ready")].reason"#
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(remote = "Self", rename_all = "camelCase", default)]
+#[schemars(rename = "InstanceSpec")]
+pub(crate) struct InstanceSpec {
+    /// Tags of the gateway proxies, which a MeshGateway uses to select them. `kuma.io/service`
+    /// defaults to `NAME_NAMESPACE_svc`.
+    pub(crate) tags: Tags,
+    /// Number of gateway pods. If unset, one pod runs unless an autoscaler changes the count.
+    #[schemars(range(min = 1))]
+    pub(crate) replicas: Option<i32>,
+    /// Type of the Service that exposes the gateway pods.
+    pub(crate) service_type: ServiceType,
+    /// Resource requests and limits of the gateway container. Replaces the defaults.
+    #[schemars(schema_with = "schema::resource_requirements")]
+    pub(crate) resources: Option<ResourceRequirements>,
+    /// Additional settings for the Service.
+    pub(crate) service_template: ServiceTemplate,
+    /// Additional settings for the gateway pods.
+    pub(crate) pod_template: PodTemplate,
+    /// Why the stored spec could not be parsed. The other fields then have their defaults.
+    #[serde(skip)]
     parse_error: Option<String>,
-    /// Last written status.
-    pub(crate) status: Value,
 }
 
-/// An instance with an unparsed spec. An object admitted by an older CRD can have any shape, and
-/// must not fail the whole list.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct StoredInstance {
-    #[serde(deserialize_with = "trimmed_metadata")]
-    metadata: ObjectMeta,
-    spec: Value,
-    status: Value,
-}
-
-impl From<StoredInstance> for GatewayInstance {
-    fn from(stored: StoredInstance) -> Self {
-        let (spec, parse_error) = match stored.spec {
-            Value::Null => (InstanceSpec::default(), None),
-            spec => match serde_path_to_error::deserialize(spec) {
-                Ok(spec) => (spec, None),
-                Err(error) => (InstanceSpec::default(), Some(format!("spec.{error}"))),
-            },
+/// Accepts any spec, including a missing one. An object admitted by an older CRD can have any
+/// shape. It must not fail the whole list, and its status must name the invalid field.
+impl<'de> Deserialize<'de> for InstanceSpec {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let Some(spec) = Option::<Value>::deserialize(deserializer)? else {
+            return Ok(Self::default());
         };
-        Self {
-            metadata: stored.metadata,
-            spec,
-            parse_error,
-            status: stored.status,
-        }
+        let mut track = serde_path_to_error::Track::new();
+        // `remote = "Self"` turns the derived implementations into inherent functions.
+        let parsed = Self::deserialize(serde_path_to_error::Deserializer::new(spec, &mut track));
+        Ok(parsed.unwrap_or_else(|error| Self {
+            parse_error: Some(format!("spec.{}: {error}", track.path())),
+            ..Self::default()
+        }))
     }
 }
 
-/// Desired pods and Service of an instance.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct InstanceSpec {
-    /// Tags of the gateway proxies.
-    pub(crate) tags: Tags,
-    /// Number of pods. `None` leaves the count to an autoscaler or a user.
-    pub(crate) replicas: Option<i32>,
-    /// Type of the Service.
-    pub(crate) service_type: ServiceType,
-    /// Container resources, which replace the defaults.
-    pub(crate) resources: Option<ResourceRequirements>,
-    /// Additional Service settings.
-    pub(crate) service_template: ServiceTemplate,
-    /// Additional pod settings.
-    pub(crate) pod_template: PodTemplate,
+impl Serialize for InstanceSpec {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
 }
 
 /// Service type, which determines how clients outside the cluster reach the gateway.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub(crate) enum ServiceType {
     /// Exposed through the cloud provider's load balancer.
     #[default]
@@ -98,8 +126,8 @@ impl ServiceType {
     }
 }
 
-/// Annotations and labels of a template.
-#[derive(Clone, Debug, Default, Deserialize)]
+/// Additional annotations and labels.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct TemplateMeta {
     pub(crate) annotations: BTreeMap<String, String>,
@@ -107,61 +135,104 @@ pub(crate) struct TemplateMeta {
 }
 
 /// Additional Service settings.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct ServiceTemplate {
     pub(crate) metadata: TemplateMeta,
     pub(crate) spec: ServiceTemplateSpec,
 }
 
-/// Spec fields of a [`ServiceTemplate`].
-#[derive(Clone, Debug, Default, Deserialize)]
+/// Fields of the Service's spec.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct ServiceTemplateSpec {
-    #[serde(rename = "loadBalancerIP")]
+    /// Address to request from the load balancer.
+    #[serde(rename = "loadBalancerIP", skip_serializing_if = "String::is_empty")]
     pub(crate) load_balancer_ip: String,
-    /// `SingleStack`, `PreferDualStack` or `RequireDualStack`. If empty, the field is left to
-    /// Kubernetes or another manager.
-    #[serde(rename = "ipFamilyPolicy")]
+    /// IP families of the Service. If unset, the field is left to Kubernetes or another manager.
+    #[serde(rename = "ipFamilyPolicy", skip_serializing_if = "String::is_empty")]
+    #[schemars(extend("enum" = ["SingleStack", "PreferDualStack", "RequireDualStack"]))]
     pub(crate) ip_family_policy: String,
 }
 
 /// Additional pod settings.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct PodTemplate {
     pub(crate) metadata: TemplateMeta,
     pub(crate) spec: PodTemplateSpec,
 }
 
-/// Spec fields of a [`PodTemplate`].
-#[derive(Clone, Debug, Default, Deserialize)]
+/// Fields of the pod's spec.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodTemplateSpec {
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) service_account_name: String,
     pub(crate) security_context: PodTemplateSecurity,
     pub(crate) container: PodTemplateContainer,
 }
 
 /// Security context of the pod.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodTemplateSecurity {
     pub(crate) fs_group: Option<i64>,
 }
 
 /// Additional container settings.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodTemplateContainer {
     pub(crate) security_context: ContainerTemplateSecurity,
 }
 
 /// Security context of the container.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ContainerTemplateSecurity {
     pub(crate) read_only_root_filesystem: Option<bool>,
+}
+
+/// Observed state of an instance.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(remote = "Self", rename_all = "camelCase", default)]
+#[schemars(rename = "InstanceStatus")]
+pub(crate) struct InstanceStatus {
+    #[schemars(schema_with = "schema::conditions")]
+    pub(crate) conditions: Vec<Condition>,
+    /// Load balancer status, copied from the Service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::any_object")]
+    pub(crate) load_balancer: Option<LoadBalancerStatus>,
+    /// Name of the MeshGateway that this instance serves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) gateway: Option<String>,
+    /// Address at which clients reach the gateway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) address: Option<String>,
+    /// Number of ready pods out of the desired number, e.g. `2/3`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) serving: Option<String>,
+    /// Current number of pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replicas: Option<i32>,
+    /// Label selector of the pods, used by autoscalers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) selector: Option<String>,
+}
+
+/// Reads a malformed status as empty, so that it is replaced and does not fail the whole list.
+impl<'de> Deserialize<'de> for InstanceStatus {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self::deserialize(Value::deserialize(deserializer)?).unwrap_or_default())
+    }
+}
+
+impl Serialize for InstanceStatus {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
 }
 
 /// Metadata of a Namespace. Its labels and annotations provide defaults for the objects in it.
@@ -189,7 +260,7 @@ impl GatewayInstance {
     /// # Errors
     /// Returns a message that names the invalid field or annotation.
     pub(super) fn proxy_annotations(&self) -> Result<ProxyAnnotations, String> {
-        match &self.parse_error {
+        match &self.spec.parse_error {
             Some(reason) => Err(reason.clone()),
             None => ProxyAnnotations::parse(|key| self.annotation(key)),
         }

@@ -3,12 +3,12 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::DeploymentCondition;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::desired::{InstanceError, ObservedInstance};
 use super::gateway::GatewayPorts;
 use super::observed::{ObservedDeployment, ObservedService};
-use super::spec::{GatewayInstance, ServiceType};
+use super::spec::{GatewayInstance, InstanceStatus, ServiceType};
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 
 const READY: &str = "Ready";
@@ -21,41 +21,21 @@ pub(super) fn build_status(
     observed: &ObservedInstance,
     error: Option<&InstanceError>,
     now: Timestamp,
-) -> Value {
-    let mut status = match &instance.status {
-        Value::Object(status) => status.clone(),
-        _ => Map::new(),
-    };
-    let mut set = |key: &str, value: Value| status.insert(key.to_owned(), value);
+) -> InstanceStatus {
+    let mut status = instance.status.clone().unwrap_or_default();
     if let Some(gateway) = gateway {
-        set(
-            "gateway",
-            format!("{}/{}", gateway.mesh, gateway.name).into(),
-        );
+        status.gateway = Some(format!("{}/{}", gateway.mesh, gateway.name));
     }
     if let Some(service) = &observed.service {
-        let balancer = service.status.load_balancer.clone();
-        set("loadBalancer", json!(balancer.unwrap_or_default()));
-        if let Some(address) = service_address(instance.spec.service_type, service) {
-            set("address", address.into());
-        }
+        status.load_balancer = Some(service.status.load_balancer.clone().unwrap_or_default());
+        status.address = service_address(instance.spec.service_type, service).or(status.address);
     }
     if let Some(deployment) = &observed.deployment {
-        let deployment_status = &deployment.status;
+        let ready = deployment.status.ready_replicas.unwrap_or_default();
         let desired = deployment.spec.replicas.unwrap_or(1);
-        set(
-            "serving",
-            format!(
-                "{}/{desired}",
-                deployment_status.ready_replicas.unwrap_or_default()
-            )
-            .into(),
-        );
-        set(
-            "replicas",
-            deployment_status.replicas.unwrap_or_default().into(),
-        );
-        set("selector", format!("app={}", instance.name()).into());
+        status.serving = Some(format!("{ready}/{desired}"));
+        status.replicas = Some(deployment.status.replicas.unwrap_or_default());
+        status.selector = Some(format!("app={}", instance.name()));
     }
     let ready = error
         .map(error_condition)
@@ -63,14 +43,12 @@ pub(super) fn build_status(
     let generation = instance.metadata.generation.unwrap_or_default();
     let mut updates = vec![ready];
     updates.extend(observed.duplicate.as_ref().map(shared_condition));
-    let mut conditions = merge_conditions(&instance.status, &updates, generation, now);
-    if let Some(conditions) = conditions.as_array_mut()
-        && observed.duplicate.is_none()
-    {
-        conditions.retain(|condition| condition["type"] != GATEWAY_SHARED);
+    let conditions = merge_conditions(&json!(status), &updates, generation, now);
+    status.conditions = serde_json::from_value(conditions).unwrap_or_default();
+    if observed.duplicate.is_none() {
+        (status.conditions).retain(|condition| condition.type_ != GATEWAY_SHARED);
     }
-    status.insert("conditions".to_owned(), conditions);
-    Value::Object(status)
+    status
 }
 
 fn shared_condition((namespace, name): &(String, String)) -> StatusCondition {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::desired::{DesiredInstance, GatewaySettings, ObservedInstance, desired_state};
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::ObservedService;
-use super::spec::{GatewayInstance, NamespaceMeta};
+use super::spec::{GatewayInstance, InstanceStatus, NamespaceMeta};
 use crate::control_plane::ProxyKeys;
 
 fn now() -> Timestamp {
@@ -95,10 +95,9 @@ fn replicas(desired: &DesiredInstance) -> Option<i32> {
     desired.deployment.as_ref().unwrap().spec.replicas
 }
 
-fn ready(status: &Value) -> (&str, &str, &str) {
-    let condition = &status["conditions"][0];
-    let text = |field: &str| condition[field].as_str().unwrap();
-    (text("status"), text("reason"), text("message"))
+fn ready(status: &InstanceStatus) -> (&str, &str, &str) {
+    let condition = &status.conditions[0];
+    (&condition.status, &condition.reason, &condition.message)
 }
 
 #[test]
@@ -135,16 +134,17 @@ fn shared_condition_is_present_only_while_duplicate_exists() {
         ..ObservedInstance::default()
     };
     let mut duplicated = default_instance();
-    duplicated.status = desired_for(&duplicated, &observed).status;
-    let condition = &duplicated.status["conditions"][1];
+    let status = desired_for(&duplicated, &observed).status;
+    let condition = &status.conditions[1];
     assert_eq!(
-        (&condition["type"], &condition["status"]),
-        (&"GatewayShared".into(), &"True".into())
+        (&*condition.type_, &*condition.status),
+        ("GatewayShared", "True")
     );
-    assert!(condition["message"].as_str().unwrap().contains("shop/copy"));
+    assert!(condition.message.contains("shop/copy"));
+    duplicated.status = Some(status);
     observed.duplicate = None;
-    let conditions = desired_for(&duplicated, &observed).status["conditions"].take();
-    assert_eq!(conditions.as_array().unwrap().len(), 1);
+    let status = desired_for(&duplicated, &observed).status;
+    assert_eq!(status.conditions.len(), 1);
 }
 
 #[test]

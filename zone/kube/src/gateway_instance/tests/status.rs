@@ -76,21 +76,34 @@ fn ready_requires_available_deployment_and_address() {
     let ready_status = status_for(available("True"), true);
     assert_eq!(ready(&ready_status), ("True", "Ready", ""));
     assert_eq!(
-        (&ready_status["address"], &ready_status["serving"]),
-        (&"192.0.2.7".into(), &"1/1".into())
+        (ready_status.address, ready_status.serving),
+        (Some("192.0.2.7".into()), Some("1/1".into()))
     );
     assert_eq!(
-        (&ready_status["gateway"], &ready_status["selector"]),
-        (&"default/edge-gateway".into(), &"app=edge-gateway".into())
+        (ready_status.gateway, ready_status.selector),
+        (
+            Some("default/edge-gateway".into()),
+            Some("app=edge-gateway".into())
+        )
     );
     // Recomputing a written status gives the same result, so it is not written again.
     let mut again = default_instance();
-    again.status = status_for(json!({}), true);
+    let written = status_for(json!({}), true);
+    again.status = serde_json::from_value(json!(written)).unwrap();
     let observed = applied(&first, json!({}));
     assert_eq!(
-        desired_for(&again, &observed).status["conditions"],
-        again.status["conditions"]
+        desired_for(&again, &observed).status.conditions,
+        written.conditions
     );
+}
+
+#[test]
+fn malformed_status_is_replaced() {
+    let mut object = json!(default_instance());
+    object["status"] = json!({ "loadBalancer": { "ingress": "none" } });
+    let instance = serde_json::from_value(object).unwrap();
+    let status = desired_for(&instance, &ObservedInstance::default()).status;
+    assert_eq!(ready(&status).1, "DeploymentNotAvailable");
 }
 
 #[test]
