@@ -6,5 +6,5 @@ mod container;
 pub(crate) use annotations::ProxyAnnotations;
 pub(crate) use container::{
     CA_FILE, IDENTITY_DIR, PROXY_UID, ProxyContainer, READINESS_PORT, STOP_TIMEOUT_SECS,
-    TOKEN_FILE, field_env_var, mount,
+    TOKEN_FILE, field_env_var, mount, quantities,
 };

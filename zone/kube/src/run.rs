@@ -6,8 +6,9 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::core::v1::Namespace;
+use kube::runtime::{WatchStreamExt as _, reflector, watcher};
 use serde_json::Value;
 use tokio::task::JoinSet;
 use torii_runtime::{Backoff, Blocker, Readiness, ServeOptions, Shutdown, TaskRule, Tasks};
@@ -38,6 +39,9 @@ pub(crate) enum RunError {
     /// Failed to build the Kubernetes client.
     #[error(transparent)]
     Cluster(#[from] ConnectError),
+    /// Failed to build the client for the webhook.
+    #[error("failed to create Kubernetes client: {0}")]
+    Client(#[from] kube::Error),
     /// Failed to initialize logging.
     #[error(transparent)]
     Log(#[from] LogError),
@@ -57,11 +61,14 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     torii_telemetry::log::init(None, None)?;
     torii_runtime::core_dumps::disable();
     let metrics = Metrics::install(&[])?;
+    torii_telemetry::metrics::describe(webhook::WEBHOOK_METRICS);
     let shutdown = Shutdown::new();
     shutdown.listen_for_signals()?;
     let tasks = Tasks::new(shutdown.clone());
     let readiness = Readiness::new();
     let blocker = readiness.register("control plane");
+    let drain = metrics.clone().drain_histograms(shutdown.token());
+    tokio::spawn(drain);
     let listener = tokio::net::TcpListener::bind(flags.diagnostics_address).await?;
     let server = torii_runtime::serve_plain(
         listener,
@@ -71,6 +78,7 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     );
     tasks.spawn("diagnostics", TaskRule::ESSENTIAL, server);
     let api = api::connect().await?;
+    let client = kube::Client::try_default().await?;
     let identity = flags.identity.clone();
     let identity = identity.unwrap_or_else(|| {
         // Include the pod's hostname, because the process ID is the same in every pod.
@@ -79,7 +87,7 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     });
     let elector = LeaderElector::new(api.clone(), LEASE_NAME, &flags.namespace, &identity);
     let releaser = elector.clone();
-    let main_loop = Box::pin(serve(flags, api, tasks.clone(), elector, blocker));
+    let main_loop = Box::pin(serve(flags, (api, client), tasks.clone(), elector, blocker));
     let reason = tokio::select! {
         reason = shutdown.stopping() => reason,
         never = main_loop => match never {},
@@ -97,7 +105,7 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
 /// whenever the connection to the control plane fails.
 async fn serve(
     flags: KubeFlags,
-    api: ClusterApi,
+    (api, client): (ClusterApi, kube::Client),
     tasks: Tasks,
     mut elector: LeaderElector,
     blocker: Blocker,
@@ -126,7 +134,7 @@ async fn serve(
                     origin: origin.clone(),
                 };
                 let injector = match clients.zone() {
-                    Some(_) => Some(build_injector(&flags, &api).await),
+                    Some(_) => Some(build_injector(&flags, &api, client.clone()).await),
                     None => None,
                 };
                 start_webhook(&flags, &api, tasks.clone(), (validator, injector)).await
@@ -236,11 +244,6 @@ async fn supervise<F: Future<Output = ()>>(controller: &str, start: impl Fn() ->
     }
 }
 
-/// Idle timeout of webhook connections. It exceeds the API server's own 90 s, because closing first
-/// can race with a request that the API server does not retry. A new connection also costs more
-/// than most requests.
-const WEBHOOK_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-
 /// Starts the webhook server and returns its CA certificate, or `None` if it cannot start. The
 /// control plane validates resources either way.
 async fn start_webhook(
@@ -270,18 +273,8 @@ async fn start_webhook(
         |error| tracing::warn!(%error, address = %flags.webhook_address, "failed to bind webhook address; webhook disabled"),
     );
     let stop = tasks.shutdown().token();
-    let options = ServeOptions {
-        header_read_timeout: WEBHOOK_IDLE_TIMEOUT,
-        authn_timeout: Duration::from_secs(3600),
-        ..ServeOptions::new("webhook")
-    };
-    let server = torii_runtime::serve_tls(
-        listener.ok()?,
-        certs.tls,
-        webhook::router(validator, injector),
-        stop,
-        options,
-    );
+    let router = webhook::router(validator, injector);
+    let server = webhook::serve(listener.ok()?, certs.tls, router, stop);
     tasks.spawn("webhook", TaskRule::ESSENTIAL, server);
     Some(certs.ca_pem)
 }
@@ -309,7 +302,7 @@ async fn sync_ca_bundle(flags: &KubeFlags, api: &ClusterApi, webhook_ca: Option<
     }
 }
 
-async fn build_injector(flags: &KubeFlags, api: &ClusterApi) -> Injector {
+async fn build_injector(flags: &KubeFlags, api: &ClusterApi, client: kube::Client) -> Injector {
     /// First Kubernetes minor version with native sidecars.
     const NATIVE_SIDECARS_MINOR: u32 = 29;
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
@@ -322,8 +315,20 @@ async fn build_injector(flags: &KubeFlags, api: &ClusterApi) -> Injector {
         }
         backoff.wait().await;
     };
+    let api = kube::Api::<Namespace>::all(client);
+    let (namespaces, writer) = reflector::store();
+    let events = watcher(api.clone(), watcher::Config::default())
+        .default_backoff()
+        .modify(|namespace| namespace.metadata.managed_fields = None)
+        .reflect(writer);
+    tokio::spawn(events.for_each(async |event| {
+        if let Err(error) = event {
+            tracing::warn!(%error, "failed to watch namespaces; retrying");
+        }
+    }));
     Injector {
-        api: api.clone(),
+        namespaces,
+        api,
         settings: InjectionSettings {
             image: flags.proxy_image.clone(),
             xds_address: xds_address(flags),

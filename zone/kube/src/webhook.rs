@@ -5,11 +5,16 @@
 //! webhook can be bypassed and cannot see other resources.
 
 mod certs;
+mod inject;
+mod metrics;
+mod queue;
 mod server;
 #[cfg(test)]
 mod tests;
 mod validate;
 
 pub(crate) use certs::{WebhookCerts, update_ca_bundle};
-pub(crate) use server::{Injector, router};
+pub(crate) use inject::Injector;
+pub(crate) use metrics::WEBHOOK_METRICS;
+pub(crate) use server::{router, serve};
 pub(crate) use validate::AdmissionValidator;

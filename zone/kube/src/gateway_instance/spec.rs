@@ -283,6 +283,7 @@ impl GatewayInstance {
     /// (kubernetes §1.4).
     pub(crate) fn mesh<'a>(&'a self, namespace: Option<&'a NamespaceMeta>) -> &'a str {
         let meta = &self.metadata;
+        let namespace = namespace.map(|namespace| &namespace.metadata);
         resolve_mesh((meta.labels.as_ref(), meta.annotations.as_ref()), namespace)
     }
 
@@ -329,10 +330,9 @@ type OptionalMap<'a> = Option<&'a BTreeMap<String, String>>;
 /// else `default`.
 pub(crate) fn resolve_mesh<'a>(
     (labels, annotations): (OptionalMap<'a>, OptionalMap<'a>),
-    namespace: Option<&'a NamespaceMeta>,
+    namespace: Option<&'a ObjectMeta>,
 ) -> &'a str {
-    let inherited = namespace.map(|namespace| &namespace.metadata);
-    let inherited = inherited.map(|meta| [meta.labels.as_ref(), meta.annotations.as_ref()]);
+    let inherited = namespace.map(|meta| [meta.labels.as_ref(), meta.annotations.as_ref()]);
     let maps = [labels, annotations]
         .into_iter()
         .chain(inherited.into_iter().flatten());

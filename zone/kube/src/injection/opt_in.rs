@@ -1,8 +1,8 @@
 //! Determines whether sidecar injection is enabled and possible for a pod.
 
+use k8s_openapi::api::core::v1::Namespace;
 use serde_json::Value;
 
-use crate::gateway_instance::NamespaceMeta;
 use crate::pods::{SIDECAR, StringMap, parse_bool};
 use crate::proxy::PROXY_UID;
 
@@ -28,7 +28,7 @@ pub(super) enum InjectionSource {
 pub(super) fn injection_source(
     pod: &Value,
     labels: &StringMap,
-    namespace: Option<&NamespaceMeta>,
+    namespace: Option<&Namespace>,
 ) -> Result<InjectionSource, String> {
     let has_proxy = containers(pod).any(|container| container["name"] == SIDECAR);
     if has_proxy

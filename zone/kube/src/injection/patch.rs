@@ -1,7 +1,18 @@
 //! Builds the JSON patch that injects the sidecar into a new pod.
+//!
+//! The pod's own containers and volumes stay untyped. The patch replaces whole lists, and the
+//! `k8s_openapi` types would drop the fields of newer Kubernetes versions.
 
 use std::collections::BTreeMap;
 
+use json_patch::jsonptr::PointerBuf;
+use json_patch::{AddOperation, Patch, PatchOperation};
+use k8s_openapi::api::core::v1::{
+    Capabilities, Container, EmptyDirVolumeSource, Namespace, ResourceRequirements,
+    SecretVolumeSource, SecurityContext, Volume,
+};
+use kube::ResourceExt as _;
+use kube::core::DynamicObject;
 use serde_json::{Value, json};
 
 use super::exclusions::exclusion_flags;
@@ -9,9 +20,9 @@ use super::opt_in::{
     InjectionSource, bypass_warning, injection_source, rejection_reason, unsupported_reason,
 };
 use super::probes::{RewrittenProbes, rewrite_probes};
-use crate::gateway_instance::{NamespaceMeta, resolve_mesh};
+use crate::gateway_instance::resolve_mesh;
 use crate::pods::{SIDECAR, StringMap, parse_bool};
-use crate::proxy::{IDENTITY_DIR, PROXY_UID, ProxyAnnotations, ProxyContainer, mount};
+use crate::proxy::{IDENTITY_DIR, PROXY_UID, ProxyAnnotations, ProxyContainer, mount, quantities};
 
 /// Annotation with the name of the Secret that holds the sidecar's token.
 pub(crate) const SECRET_ANNOTATION: &str = "torii.io/proxy-secret";
@@ -44,7 +55,7 @@ pub(crate) enum InjectionResult {
     /// Admit the pod unchanged, with an optional warning.
     Skipped(Option<String>),
     /// Admit the pod with this JSON patch (RFC 6902) and these warnings.
-    Patched(Vec<Value>, Vec<String>),
+    Patched(Patch, Vec<String>),
     /// Reject the pod for this reason.
     Rejected(String),
 }
@@ -52,17 +63,13 @@ pub(crate) enum InjectionResult {
 /// Injects a sidecar into a new pod if injection is enabled for it. `id` must be unique among all
 /// pods.
 pub(crate) fn inject(
-    pod: &Value,
-    namespace: Option<&NamespaceMeta>,
+    pod: &DynamicObject,
+    namespace: Option<&Namespace>,
     settings: &InjectionSettings,
     id: &str,
 ) -> InjectionResult {
-    let string_map = |field: &str| -> StringMap {
-        let string_map = serde_json::from_value(pod["metadata"][field].clone());
-        string_map.unwrap_or_default()
-    };
-    let (labels, annotations) = (string_map("labels"), string_map("annotations"));
-    let source = match injection_source(pod, &labels, namespace) {
+    let (labels, annotations, pod) = (pod.labels(), pod.annotations(), &pod.data);
+    let source = match injection_source(pod, labels, namespace) {
         Ok(InjectionSource::Disabled) => return InjectionResult::Skipped(None),
         Ok(source) => source,
         Err(reason) => return InjectionResult::Rejected(reason),
@@ -79,16 +86,17 @@ pub(crate) fn inject(
             "sidecar injection requires native sidecar containers, available in Kubernetes 1.29 or later".to_owned(),
         );
     }
-    if let Some(reason) = rejection_reason(pod, &annotations) {
+    if let Some(reason) = rejection_reason(pod, annotations) {
         return InjectionResult::Rejected(reason);
     }
-    let mesh = resolve_mesh((Some(&labels), Some(&annotations)), namespace).to_owned();
+    let namespace = namespace.map(|namespace| &namespace.metadata);
+    let mesh = resolve_mesh((Some(labels), Some(annotations)), namespace).to_owned();
     let injector = SidecarInjector {
         mesh,
         settings,
         secret_name: format!("{SECRET_PREFIX}{id}"),
     };
-    match injector.patch(pod, annotations) {
+    match injector.patch(pod, annotations.clone()) {
         Ok((patch, warnings)) => InjectionResult::Patched(patch, warnings),
         Err(reason) => InjectionResult::Rejected(reason),
     }
@@ -105,7 +113,7 @@ impl SidecarInjector<'_> {
         &self,
         pod: &Value,
         mut annotations: StringMap,
-    ) -> Result<(Vec<Value>, Vec<String>), String> {
+    ) -> Result<(Patch, Vec<String>), String> {
         let proxy_annotations =
             ProxyAnnotations::parse(|key| annotations.get(key).map(String::as_str))?;
         let is_gateway = parse_bool("kuma.io/gateway", &annotations)?.unwrap_or_default();
@@ -120,17 +128,15 @@ impl SidecarInjector<'_> {
             rewrite_probes([&mut containers, &mut init_containers])
         };
         let mut all_init_containers = vec![
-            self.init_container(&annotations, !is_gateway)?,
-            self.sidecar_container(&proxy_annotations, &probes.allowed)?,
+            json!(self.init_container(&annotations, !is_gateway)?),
+            json!(self.sidecar_container(&proxy_annotations, &probes.allowed)),
         ];
         all_init_containers.extend(init_containers.as_array().into_iter().flatten().cloned());
         let mut volumes = pod["spec"]["volumes"]
             .as_array()
             .cloned()
             .unwrap_or_default();
-        volumes
-            .push(json!({ "name": IDENTITY_VOLUME, "secret": { "secretName": self.secret_name } }));
-        volumes.push(json!({ "name": TMP_VOLUME, "emptyDir": {} }));
+        volumes.extend(self.volumes().map(|volume| json!(volume)));
         annotations.extend(self.sidecar_annotations());
         if let Some([only]) = containers.as_array().map(Vec::as_slice) {
             // Default container for `kubectl logs` and `kubectl exec`, unless the user has set one.
@@ -138,17 +144,36 @@ impl SidecarInjector<'_> {
             let name = only["name"].as_str().unwrap_or_default();
             annotations.entry(key).or_insert_with(|| name.to_owned());
         }
-        let add_op =
-            |path: &str, value: Value| json!({ "op": "add", "path": path, "value": value });
-        let patch = vec![
-            add_op("/metadata/annotations", json!(annotations)),
-            add_op("/spec/volumes", volumes.into()),
-            add_op("/spec/initContainers", all_init_containers.into()),
-            add_op("/spec/containers", containers),
-        ];
+        let add = |path: [&str; 2], value: Value| {
+            let path = PointerBuf::from_tokens(path);
+            PatchOperation::Add(AddOperation { path, value })
+        };
+        let patch = Patch(vec![
+            add(["metadata", "annotations"], json!(annotations)),
+            add(["spec", "volumes"], volumes.into()),
+            add(["spec", "initContainers"], all_init_containers.into()),
+            add(["spec", "containers"], containers),
+        ]);
         let mut warnings = probes.warnings;
         warnings.extend(bypass_warning(pod));
         Ok((patch, warnings))
+    }
+
+    fn volumes(&self) -> [Volume; 2] {
+        let identity = Volume {
+            name: IDENTITY_VOLUME.to_owned(),
+            secret: Some(SecretVolumeSource {
+                secret_name: Some(self.secret_name.clone()),
+                ..SecretVolumeSource::default()
+            }),
+            ..Volume::default()
+        };
+        let tmp = Volume {
+            name: TMP_VOLUME.to_owned(),
+            empty_dir: Some(EmptyDirVolumeSource::default()),
+            ..Volume::default()
+        };
+        [identity, tmp]
     }
 
     /// Returns the annotations that Kuma's tools and the pod controller read.
@@ -179,7 +204,7 @@ impl SidecarInjector<'_> {
         &self,
         proxy_annotations: &ProxyAnnotations,
         probes: &[String],
-    ) -> Result<Value, String> {
+    ) -> Container {
         let common = ProxyContainer {
             image: &self.settings.image,
             xds_address: &self.settings.xds_address,
@@ -199,11 +224,11 @@ impl SidecarInjector<'_> {
             mount(IDENTITY_VOLUME, IDENTITY_DIR, true),
             mount(TMP_VOLUME, "/tmp", false),
         ];
-        let container = common.build(SIDECAR, args, mounts);
-        let mut container = serde_json::to_value(container).map_err(|error| error.to_string())?;
-        // A native sidecar starts before the application containers and stops after them.
-        container["restartPolicy"] = "Always".into();
-        Ok(container)
+        Container {
+            // A native sidecar starts before the application containers and stops after them.
+            restart_policy: Some("Always".to_owned()),
+            ..common.build(SIDECAR, args, mounts)
+        }
     }
 
     /// Builds the init container that redirects the pod's traffic to the sidecar.
@@ -211,7 +236,7 @@ impl SidecarInjector<'_> {
         &self,
         annotations: &StringMap,
         redirect_inbound: bool,
-    ) -> Result<Value, String> {
+    ) -> Result<Container, String> {
         let mut arguments = vec![
             format!("--user={PROXY_UID}"),
             format!("--redirect-inbound={redirect_inbound}"),
@@ -225,20 +250,33 @@ impl SidecarInjector<'_> {
         let cidr = cidr.map(|cidr| cidr.replace(' ', ""));
         arguments.extend(cidr.map(|cidr| format!("--vip-cidr={cidr}")));
         arguments.extend(exclusion_flags(annotations)?);
-        Ok(json!({
-            "name": "kuma-init",
-            "image": self.settings.image,
-            "command": ["torii", "install", "transparent-proxy"],
-            "args": arguments,
-            "resources": { "requests": { "cpu": "20m", "memory": "20Mi" }, "limits": { "memory": "64Mi" } },
-            "securityContext": {
-                "allowPrivilegeEscalation": false,
-                "capabilities": { "add": ["NET_ADMIN", "NET_RAW"], "drop": ["ALL"] },
-                "readOnlyRootFilesystem": true,
-                "runAsGroup": 0,
-                "runAsNonRoot": false,
-                "runAsUser": 0,
-            },
-        }))
+        Ok(Container {
+            name: "kuma-init".to_owned(),
+            image: Some(self.settings.image.clone()),
+            command: Some(
+                ["torii", "install", "transparent-proxy"]
+                    .map(str::to_owned)
+                    .into(),
+            ),
+            args: Some(arguments),
+            resources: Some(ResourceRequirements {
+                requests: Some(quantities(&[("cpu", "20m"), ("memory", "20Mi")])),
+                limits: Some(quantities(&[("memory", "64Mi")])),
+                claims: None,
+            }),
+            security_context: Some(SecurityContext {
+                allow_privilege_escalation: Some(false),
+                capabilities: Some(Capabilities {
+                    add: Some(vec!["NET_ADMIN".to_owned(), "NET_RAW".to_owned()]),
+                    drop: Some(vec!["ALL".to_owned()]),
+                }),
+                read_only_root_filesystem: Some(true),
+                run_as_group: Some(0),
+                run_as_non_root: Some(false),
+                run_as_user: Some(0),
+                ..SecurityContext::default()
+            }),
+            ..Container::default()
+        })
     }
 }

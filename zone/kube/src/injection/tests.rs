@@ -1,7 +1,7 @@
+use k8s_openapi::api::core::v1::Namespace;
 use serde_json::{Value, json};
 
-use super::{InjectionResult, InjectionSettings, inject};
-use crate::gateway_instance::NamespaceMeta;
+use super::{InjectionResult, InjectionSettings};
 
 fn settings() -> InjectionSettings {
     InjectionSettings {
@@ -29,13 +29,18 @@ fn pod(change: impl FnOnce(&mut Value)) -> Value {
     pod
 }
 
-fn namespace(injection: &str) -> NamespaceMeta {
+fn namespace(injection: &str) -> Namespace {
     let labels = json!({ "kuma.io/sidecar-injection": injection, "kuma.io/mesh": "east" });
     serde_json::from_value(json!({ "metadata": { "name": "sales", "labels": labels } })).unwrap()
 }
 
-fn injected(pod: &Value, namespace: &NamespaceMeta) -> InjectionResult {
-    inject(pod, Some(namespace), &settings(), "7f")
+fn inject(pod: &Value, namespace: &Namespace, settings: &InjectionSettings) -> InjectionResult {
+    let pod = serde_json::from_value(pod.clone()).unwrap();
+    super::inject(&pod, Some(namespace), settings, "7f")
+}
+
+fn injected(pod: &Value, namespace: &Namespace) -> InjectionResult {
+    inject(pod, namespace, &settings())
 }
 
 /// Returns the patched pod and the warnings.
@@ -44,11 +49,7 @@ fn patched(pod: &Value) -> (Value, Vec<String>) {
         panic!("{:?}", injected(pod, &namespace("enabled")));
     };
     let mut pod = pod.clone();
-    for change in patch {
-        let path = change["path"].as_str().unwrap();
-        let (parent, key) = path.rsplit_once('/').unwrap();
-        pod.pointer_mut(parent).unwrap()[key] = change["value"].clone();
-    }
+    json_patch::patch(&mut pod, &patch).unwrap();
     (pod, warnings)
 }
 
@@ -94,12 +95,28 @@ fn injection_prepends_init_container_and_sidecar() {
 }
 
 #[test]
+fn fields_of_newer_kubernetes_versions_are_preserved() {
+    let (pod, _) = patched(&pod(|pod| {
+        for list in ["containers", "initContainers", "volumes"] {
+            pod["spec"][list][0]["future"] = list.into();
+        }
+        pod["spec"]["containers"][0]["livenessProbe"]["httpGet"]["future"] = "probe".into();
+    }));
+    let spec = &pod["spec"];
+    assert_eq!(spec["containers"][0]["future"], "containers");
+    assert_eq!(spec["initContainers"][2]["future"], "initContainers");
+    assert_eq!(spec["volumes"][0]["future"], "volumes");
+    let probe = &spec["containers"][0]["livenessProbe"]["httpGet"];
+    assert_eq!(probe["future"], "probe");
+}
+
+#[test]
 fn spaces_are_removed_from_vip_cidr() {
     let spaced = InjectionSettings {
         vip_cidr: Some("10.240.0.0/16, fd00:240::/64".to_owned()),
         ..settings()
     };
-    let injected = inject(&pod(|_| {}), Some(&namespace("enabled")), &spaced, "7f");
+    let injected = inject(&pod(|_| {}), &namespace("enabled"), &spaced);
     let injected = format!("{injected:?}");
     assert!(
         injected.contains("--vip-cidr=10.240.0.0/16,fd00:240::/64"),
@@ -268,7 +285,7 @@ fn unsupported_pods_are_rejected_with_reason() {
         native_sidecars: false,
         ..settings()
     };
-    let result = inject(&pod(|_| {}), Some(&namespace("enabled")), &old, "7f");
+    let result = inject(&pod(|_| {}), &namespace("enabled"), &old);
     assert!(
         matches!(&result, InjectionResult::Rejected(reason) if reason.contains("1.29")),
         "{result:?}"

@@ -59,6 +59,7 @@ impl SlimPod {
     /// Returns the pod's mesh (kubernetes §2.2).
     pub(super) fn mesh<'a>(&'a self, namespace: Option<&'a NamespaceMeta>) -> &'a str {
         let meta = &self.metadata;
+        let namespace = namespace.map(|namespace| &namespace.metadata);
         resolve_mesh((Some(&meta.labels), Some(&meta.annotations)), namespace)
     }
 }

@@ -1,5 +1,7 @@
 //! Container spec shared by gateways and sidecars (kubernetes §1.8).
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{
     Capabilities, Container, EnvVar, EnvVarSource, HTTPGetAction, ObjectFieldSelector, Probe,
     ResourceRequirements, SecurityContext, VolumeMount,
@@ -149,15 +151,17 @@ pub(crate) fn mount(name: &str, path: &str, read_only: bool) -> VolumeMount {
 /// Returns the default resources. There is no CPU limit, because throttling a gateway delays all of
 /// its requests.
 fn default_resources() -> ResourceRequirements {
-    let quantities = |pairs: &[(&str, &str)]| {
-        let pairs = pairs
-            .iter()
-            .map(|(name, quantity)| ((*name).to_owned(), Quantity((*quantity).to_owned())));
-        Some(pairs.collect())
-    };
     ResourceRequirements {
-        requests: quantities(&[("cpu", "50m"), ("memory", "64Mi")]),
-        limits: quantities(&[("memory", "512Mi")]),
+        requests: Some(quantities(&[("cpu", "50m"), ("memory", "64Mi")])),
+        limits: Some(quantities(&[("memory", "512Mi")])),
         claims: None,
     }
+}
+
+/// Returns resource requests or limits from pairs of name and quantity.
+pub(crate) fn quantities(pairs: &[(&str, &str)]) -> BTreeMap<String, Quantity> {
+    let pairs = pairs.iter();
+    pairs
+        .map(|(name, quantity)| ((*name).to_owned(), Quantity((*quantity).to_owned())))
+        .collect()
 }

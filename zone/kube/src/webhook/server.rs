@@ -1,181 +1,141 @@
-//! HTTP handlers of the admission webhooks. Any client in the cluster can reach them, so request
-//! bodies are treated as untrusted.
+//! HTTP server of the admission webhooks. Any client in the cluster can reach it, so requests are
+//! treated as untrusted.
 
+use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
+use axum::http::StatusCode;
 use axum::http::header::CONNECTION;
-use axum::http::{HeaderValue, StatusCode};
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
 use axum::{Json, Router};
-use k8s_openapi::api::core::v1::Namespace;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use torii_runtime::{PreauthBodyReader, blocking_pool};
+use kube::core::DynamicObject;
+use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview};
+use rustls::ServerConfig;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use torii_runtime::ServeOptions;
 
-use super::validate::{AdmissionRequest, AdmissionResponse, AdmissionValidator};
-use crate::api::{ClusterApi, Collection};
-use crate::gateway_instance::NamespaceMeta;
-use crate::injection::{InjectionResult, InjectionSettings, inject};
+use super::inject::Injector;
+use super::metrics::record;
+use super::queue::BodyQueue;
+use super::validate::AdmissionValidator;
 
-/// Maximum request size in bytes. It fits the old and the new version of a 1.5 MiB object, with
-/// JSON overhead.
-const MAX_BODY_BYTES: usize = 8 << 20;
-/// Requests up to this many bytes are validated inline. That covers the old and the new version of
-/// a typical object with its server metadata. A client is waiting, and two thread handoffs would
-/// take longer than the validation.
-const MAX_INLINE_BYTES: usize = 32 << 10;
-/// Maximum number of request bodies read concurrently, 128 MiB in total.
-const MAX_CONCURRENT_BODIES: usize = 16;
+/// Maximum number of connections. An API server opens one for each concurrent request, and runs at
+/// most 600 requests at once by default. This is enough for three of them.
+const MAX_CONNECTIONS: usize = 2048;
+/// Idle timeout of connections. It exceeds the API server's own 90 s, because closing first can
+/// race with a request that the API server does not retry. A new connection also costs more than
+/// most requests.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-#[derive(Deserialize)]
-struct Review {
-    #[serde(default)]
-    request: AdmissionRequest,
+/// Serves `router` until `stop` is canceled.
+///
+/// Each connection carries one request at a time, so that the connection limit bounds the requests.
+/// With HTTP/2, a queued request could also use up the flow control window of those ahead of it.
+/// The API server uses HTTP/1.1 for a webhook behind a Service anyway.
+///
+/// # Errors
+/// Fails if the listener's local address cannot be read.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    tls: Arc<ServerConfig>,
+    router: Router,
+    stop: CancellationToken,
+) -> io::Result<()> {
+    let mut tls = Arc::unwrap_or_clone(tls);
+    tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+    torii_runtime::fd_limit::raise_limit();
+    let defaults = ServeOptions::new("webhook");
+    let options = ServeOptions {
+        header_read_timeout: IDLE_TIMEOUT,
+        // Applies to clients that use HTTP/2 without negotiating it.
+        max_streams: 1,
+        // No client authenticates. Leave room to accept a connection that evicts another.
+        max_unauthenticated: MAX_CONNECTIONS.min(defaults.max_connections * 3 / 4),
+        authn_timeout: Duration::from_secs(3600),
+        ..defaults
+    };
+    torii_runtime::serve_tls(listener, Arc::new(tls), router, stop, options).await
 }
 
-/// Injects sidecars into new pods.
-#[derive(Clone, Debug)]
-pub(crate) struct Injector {
-    /// Client for looking up a pod's namespace.
-    pub(crate) api: ClusterApi,
-    /// Cluster-wide injection settings.
-    pub(crate) settings: InjectionSettings,
-}
-
-/// Returns the router for `POST /validate` and, if `injector` is set, `POST /inject`.
+/// Returns the router for `POST /validate` and, if `injector` is set, `POST /inject`. Each has its
+/// own queue, so that a burst of pods cannot make the API server skip validation.
 pub(crate) fn router(validator: AdmissionValidator, injector: Option<Injector>) -> Router {
-    let bodies = PreauthBodyReader::new(MAX_CONCURRENT_BODIES, MAX_BODY_BYTES);
-    let validating = Router::new()
-        .route("/validate", post(validate))
-        .with_state((Arc::new(validator), bodies.clone()));
-    let mutating = injector.map(|injector| {
-        Router::new()
-            .route("/inject", post(inject_sidecar))
-            .with_state((Arc::new(injector), bodies))
-    });
-    validating.merge(mutating.unwrap_or_default())
+    let validating = post(validate)
+        .route_layer(from_fn_with_state("/validate", record))
+        .with_state((Arc::new(validator), Arc::new(BodyQueue::new())));
+    let router = Router::new().route("/validate", validating);
+    let Some(injector) = injector else {
+        return router;
+    };
+    let mutating = post(inject_sidecar)
+        .route_layer(from_fn_with_state("/inject", record))
+        .with_state((Arc::new(injector), Arc::new(BodyQueue::new())));
+    router.route("/inject", mutating)
 }
 
 async fn validate(
-    State((validator, bodies)): State<(Arc<AdmissionValidator>, PreauthBodyReader)>,
+    State((validator, queue)): State<(Arc<AdmissionValidator>, Arc<BodyQueue>)>,
     request: Request,
-) -> Response {
-    let (head, body) = request.into_parts();
-    let (body, permit) = match bodies.read(&head, body).await {
-        Ok(read) => read,
-        Err(error) => return error.into_response(),
-    };
-    let size = Some(body.len()).filter(|size| *size > MAX_INLINE_BYTES);
-    let task = move || {
-        let _permit = permit;
-        let review: Review = serde_json::from_slice(&body).ok()?;
-        Some(admission_review(&validator.validate(review.request)))
-    };
-    match blocking_pool::run(size.unwrap_or_default(), task).await {
-        Ok(Some(review)) => Json(review).into_response(),
-        Ok(None) => StatusCode::BAD_REQUEST.into_response(),
-        Err(_) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
-    }
+) -> Result<Response, StatusCode> {
+    let body = queue.read(request).await?;
+    body.process(move |bytes| Ok(respond(validator.validate(&parse(bytes)?))))
+        .await
 }
 
 async fn inject_sidecar(
-    State((injector, bodies)): State<(Arc<Injector>, PreauthBodyReader)>,
+    State((injector, queue)): State<(Arc<Injector>, Arc<BodyQueue>)>,
     request: Request,
-) -> Response {
-    let (head, body) = request.into_parts();
-    let (body, _permit) = match bodies.read(&head, body).await {
-        Ok(read) => read,
-        Err(error) => return error.into_response(),
-    };
-    let size = body.len();
-    let read = move || serde_json::from_slice::<Review>(&body).ok();
-    let admission = match blocking_pool::run(size, read).await {
-        Ok(Some(review)) => review.request,
-        Ok(None) => return StatusCode::BAD_REQUEST.into_response(),
-        Err(_) => return StatusCode::SERVICE_UNAVAILABLE.into_response(),
-    };
-    let AdmissionRequest {
-        uid,
-        namespace,
-        object,
-        ..
-    } = admission;
-    let collection = Collection::builtin::<Namespace>(None);
-    let found: Result<Option<NamespaceMeta>, _> = injector.api.get(&collection, &namespace).await;
-    let lookup_ok = found.is_ok();
-    let result = match found {
-        Ok(found) => inject(&object, found.as_ref(), &injector.settings, &uid),
-        Err(error) => InjectionResult::Rejected(format!(
-            "failed to get the pod's namespace to determine sidecar injection: {error}. Try again"
-        )),
-    };
-    let mut response = Json(admission_review(&AdmissionResponse::from_injection(
-        uid, result,
-    )))
-    .into_response();
-    if !lookup_ok {
-        // This pod may be partitioned and no longer the leader. Close the connection so that the
-        // next request can reach another pod.
-        let close = HeaderValue::from_static("close");
-        response.headers_mut().insert(CONNECTION, close);
+) -> Result<Response, StatusCode> {
+    let body = queue.read(request).await?;
+    let cache = Arc::clone(&injector);
+    let decide = body.clone().process(move |bytes| {
+        let request = parse(bytes)?;
+        let response = cache.admit_from_cache(&request).map(respond);
+        Ok((
+            response,
+            AdmissionResponse::from(&request),
+            request.namespace,
+        ))
+    });
+    let (response, mut denial, namespace) = decide.await?;
+    if let Some(response) = response {
+        return Ok(response);
     }
-    response
+    match injector.get_namespace(&namespace.unwrap_or_default()).await {
+        // Parse again, so that only the raw bytes are kept while waiting for the API server.
+        Ok(namespace) => {
+            let admit = move |bytes: &[u8]| injector.admit(&parse(bytes)?, namespace.as_ref());
+            body.process(move |bytes| admit(bytes).map(respond)).await
+        }
+        Err(status) => {
+            (denial.allowed, denial.result) = (false, *status);
+            // This pod may be partitioned and no longer the leader. Close the connection so that
+            // the next request can reach another pod.
+            Ok(([(CONNECTION, "close")], respond(denial)).into_response())
+        }
+    }
 }
 
-fn admission_review(response: &AdmissionResponse) -> Value {
-    json!({
-        "apiVersion": "admission.k8s.io/v1",
-        "kind": "AdmissionReview",
-        "response": response,
-    })
+/// Parses an AdmissionReview. The object is not typed, so that it keeps the fields of newer
+/// Kubernetes versions.
+fn parse(bytes: &[u8]) -> Result<AdmissionRequest<DynamicObject>, StatusCode> {
+    let review = serde_json::from_slice::<AdmissionReview<DynamicObject>>(bytes);
+    let review = review.map_err(|error| {
+        // The message can quote the object.
+        tracing::debug!(column = error.column(), "failed to parse AdmissionReview");
+        StatusCode::BAD_REQUEST
+    })?;
+    review.try_into().map_err(|_| StatusCode::BAD_REQUEST)
+}
+
+fn respond(response: AdmissionResponse) -> Response {
+    Json(response.into_review()).into_response()
 }
 
 #[cfg(test)]
-mod tests {
-    use axum::body::Body;
-    use futures::StreamExt as _;
-    use futures::stream;
-    use torii_resource::Mode;
-
-    use super::*;
-    use crate::resource_sync::ClusterOrigin;
-
-    #[tokio::test(start_paused = true)]
-    async fn request_bodies_are_limited_in_size_and_concurrency() {
-        let validator = AdmissionValidator {
-            mode: Mode::Global,
-            colocated_zone: None,
-            runs_gateways: false,
-            origin: ClusterOrigin::default(),
-        };
-        let state = (
-            Arc::new(validator),
-            PreauthBodyReader::new(MAX_CONCURRENT_BODIES, MAX_BODY_BYTES),
-        );
-        let send = |body: Body| {
-            let response = validate(State(state.clone()), Request::new(body));
-            async { response.await.status() }
-        };
-        let complete = || Body::from(r#"{"request": {"uid": "1", "operation": "DELETE"}}"#);
-        assert_eq!(send(complete()).await, StatusCode::OK);
-        assert_eq!(send("{".into()).await, StatusCode::BAD_REQUEST);
-        let long = vec![b' '; MAX_BODY_BYTES + 1];
-        assert_eq!(send(long.into()).await, StatusCode::BAD_REQUEST);
-
-        let incomplete = || {
-            let prefix = stream::iter([Ok::<_, std::io::Error>("{")]);
-            Body::from_stream(prefix.chain(stream::pending()))
-        };
-        let slow: Vec<_> = (0..MAX_CONCURRENT_BODIES)
-            .map(|_| tokio::spawn(send(incomplete())))
-            .collect();
-        tokio::task::yield_now().await;
-        assert_eq!(send(complete()).await, StatusCode::SERVICE_UNAVAILABLE);
-        for task in slow {
-            assert_eq!(task.await.unwrap(), StatusCode::BAD_REQUEST);
-        }
-        assert_eq!(send(complete()).await, StatusCode::OK);
-    }
-}
+mod tests;

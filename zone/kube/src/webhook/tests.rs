@@ -14,10 +14,12 @@ fn review(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
     let request = json!({
         "uid": "q-1",
         "kind": { "group": "kuma.io", "version": "v1alpha1", "kind": object["kind"].as_str().unwrap_or("MeshGateway") },
+        "resource": { "group": "kuma.io", "version": "v1alpha1", "resource": "meshgateways" },
+        "userInfo": {},
         "operation": operation,
         "object": object,
     });
-    json!(validator.validate(serde_json::from_value(request).unwrap()))
+    json!(validator.validate(&serde_json::from_value(request).unwrap()))
 }
 
 fn gateway(port: u32) -> Value {
@@ -34,7 +36,7 @@ fn gateway(port: u32) -> Value {
 fn invalid_field_is_reported_with_its_path() {
     assert_eq!(
         review(Mode::Global, false, "CREATE", gateway(8080)),
-        json!({ "uid": "q-1", "allowed": true })
+        json!({ "uid": "q-1", "allowed": true, "status": {} })
     );
     let denied = review(Mode::Global, false, "UPDATE", gateway(0));
     assert_eq!(
