@@ -6,98 +6,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: CircuitBreaker
     listKind: CircuitBreakerList
     plural: circuitbreakers
-    singular: circuitbreaker
-    categories:
-    - kuma
     shortNames:
     - circuit-breaker
+    singular: circuitbreaker
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: CircuitBreaker resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -106,98 +106,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: Dataplane
     listKind: DataplaneList
     plural: dataplanes
-    singular: dataplane
-    categories:
-    - kuma
     shortNames:
     - dp
+    singular: dataplane
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: Dataplane resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -206,98 +206,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: ExternalService
     listKind: ExternalServiceList
     plural: externalservices
-    singular: externalservice
-    categories:
-    - kuma
     shortNames:
     - external-service
+    singular: externalservice
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: ExternalService resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -306,98 +306,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: FaultInjection
     listKind: FaultInjectionList
     plural: faultinjections
-    singular: faultinjection
-    categories:
-    - kuma
     shortNames:
     - fault-injection
+    singular: faultinjection
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: FaultInjection resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -406,98 +406,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: HealthCheck
     listKind: HealthCheckList
     plural: healthchecks
-    singular: healthcheck
-    categories:
-    - kuma
     shortNames:
     - health-check
+    singular: healthcheck
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: HealthCheck resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -506,84 +506,84 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: HostnameGenerator
     listKind: HostnameGeneratorList
     plural: hostnamegenerators
-    singular: hostnamegenerator
-    categories:
-    - kuma
     shortNames:
     - hg
+    singular: hostnamegenerator
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: HostnameGenerator resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -592,87 +592,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshAccessLog
     listKind: MeshAccessLogList
     plural: meshaccesslogs
-    singular: meshaccesslog
-    categories:
-    - kuma
     shortNames:
     - mal
+    singular: meshaccesslog
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshAccessLog resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -681,87 +681,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshCircuitBreaker
     listKind: MeshCircuitBreakerList
     plural: meshcircuitbreakers
-    singular: meshcircuitbreaker
-    categories:
-    - kuma
     shortNames:
     - mcb
+    singular: meshcircuitbreaker
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshCircuitBreaker resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -770,88 +770,88 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: Mesh
     listKind: MeshList
     plural: meshes
     singular: mesh
-    categories:
-    - kuma
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: Mesh resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -860,87 +860,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshExternalService
     listKind: MeshExternalServiceList
     plural: meshexternalservices
-    singular: meshexternalservice
-    categories:
-    - kuma
     shortNames:
     - extsvc
+    singular: meshexternalservice
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshExternalService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -949,87 +949,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshFaultInjection
     listKind: MeshFaultInjectionList
     plural: meshfaultinjections
-    singular: meshfaultinjection
-    categories:
-    - kuma
     shortNames:
     - mfi
+    singular: meshfaultinjection
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshFaultInjection resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1038,230 +1038,237 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshGatewayInstance
     listKind: MeshGatewayInstanceList
     plural: meshgatewayinstances
-    singular: meshgatewayinstance
-    categories:
-    - kuma
     shortNames:
     - mgi
+    singular: meshgatewayinstance
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .status.gateway
+      name: Gateway
+      type: string
+    - jsonPath: .status.address
+      name: Address
+      type: string
+    - jsonPath: .status.serving
+      name: Serving
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshGatewayInstance manages a Deployment and a Service that serve a MeshGateway.
         properties:
           spec:
-            type: object
+            description: Desired pods and Service of an instance.
             properties:
-              tags:
+              podTemplate:
+                description: Additional settings for the gateway pods.
+                properties:
+                  metadata:
+                    description: Additional annotations and labels.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        type: object
+                      labels:
+                        additionalProperties:
+                          type: string
+                        type: object
+                    type: object
+                  spec:
+                    description: Fields of the pod's spec.
+                    properties:
+                      container:
+                        description: Additional container settings.
+                        properties:
+                          securityContext:
+                            description: Security context of the container.
+                            properties:
+                              readOnlyRootFilesystem:
+                                type: boolean
+                            type: object
+                        type: object
+                      securityContext:
+                        description: Security context of the pod.
+                        properties:
+                          fsGroup:
+                            format: int64
+                            type: integer
+                        type: object
+                      serviceAccountName:
+                        type: string
+                    type: object
                 type: object
-                additionalProperties:
-                  type: string
-                description: >-
-                  Tags of the gateway proxies, which a MeshGateway uses to select them.
-                  `kuma.io/service` defaults to `NAME_NAMESPACE_svc`.
               replicas:
-                type: integer
-                format: int32
-                minimum: 1
                 description: >-
                   Number of gateway pods. If unset, one pod runs unless an autoscaler changes the
                   count.
-              serviceType:
-                type: string
-                enum:
-                - LoadBalancer
-                - ClusterIP
-                - NodePort
-                default: LoadBalancer
-                description: Type of the Service that exposes the gateway pods.
+                format: int32
+                minimum: 1.0
+                type: integer
               resources:
-                type: object
                 description: Resource requests and limits of the gateway container. Replaces the defaults.
                 properties:
                   claims:
-                    type: array
-                    x-kubernetes-list-type: map
-                    x-kubernetes-list-map-keys:
-                    - name
                     items:
-                      type: object
-                      required:
-                      - name
                       properties:
                         name:
                           type: string
                         request:
                           type: string
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   limits:
-                    type: object
                     additionalProperties:
-                      anyOf:
-                      - type: integer
-                      - type: string
                       pattern: >-
                         ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
+                    type: object
                   requests:
-                    type: object
                     additionalProperties:
-                      anyOf:
-                      - type: integer
-                      - type: string
                       pattern: >-
                         ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
-              serviceTemplate:
+                    type: object
                 type: object
+              serviceTemplate:
                 description: Additional settings for the Service.
                 properties:
                   metadata:
-                    type: object
+                    description: Additional annotations and labels.
                     properties:
                       annotations:
-                        type: object
                         additionalProperties:
                           type: string
+                        type: object
                       labels:
-                        type: object
                         additionalProperties:
                           type: string
-                  spec:
+                        type: object
                     type: object
+                  spec:
+                    description: Fields of the Service's spec.
                     properties:
-                      loadBalancerIP:
-                        type: string
                       ipFamilyPolicy:
-                        type: string
+                        description: >-
+                          IP families of the Service. If unset, the field is left to Kubernetes or
+                          another manager.
                         enum:
                         - SingleStack
                         - PreferDualStack
                         - RequireDualStack
-              podTemplate:
-                type: object
-                description: Additional settings for the gateway pods.
-                properties:
-                  metadata:
-                    type: object
-                    properties:
-                      annotations:
-                        type: object
-                        additionalProperties:
-                          type: string
-                      labels:
-                        type: object
-                        additionalProperties:
-                          type: string
-                  spec:
-                    type: object
-                    properties:
-                      serviceAccountName:
                         type: string
-                      securityContext:
-                        type: object
-                        properties:
-                          fsGroup:
-                            type: integer
-                            format: int64
-                      container:
-                        type: object
-                        properties:
-                          securityContext:
-                            type: object
-                            properties:
-                              readOnlyRootFilesystem:
-                                type: boolean
-          status:
+                      loadBalancerIP:
+                        description: Address to request from the load balancer.
+                        type: string
+                    type: object
+                type: object
+              serviceType:
+                default: LoadBalancer
+                description: Type of the Service that exposes the gateway pods.
+                enum:
+                - LoadBalancer
+                - ClusterIP
+                - NodePort
+                type: string
+              tags:
+                additionalProperties:
+                  type: string
+                description: >-
+                  Tags of the gateway proxies, which a MeshGateway uses to select them.
+                  `kuma.io/service` defaults to `NAME_NAMESPACE_svc`.
+                type: object
             type: object
+          status:
+            description: Observed state of an instance.
             properties:
+              address:
+                description: Address at which clients reach the gateway.
+                type: string
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              gateway:
+                description: Name of the MeshGateway that this instance serves.
+                type: string
               loadBalancer:
+                description: Load balancer status, copied from the Service.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
-                description: Load balancer status, copied from the Service.
-              gateway:
-                type: string
-                description: Name of the MeshGateway that this instance serves.
-              address:
-                type: string
-                description: Address at which clients reach the gateway.
-              serving:
-                type: string
-                description: Number of ready pods out of the desired number, e.g. `2/3`.
               replicas:
-                type: integer
-                format: int32
                 description: Current number of pods.
+                format: int32
+                type: integer
               selector:
-                type: string
                 description: Label selector of the pods, used by autoscalers.
+                type: string
+              serving:
+                description: Number of ready pods out of the desired number, e.g. `2/3`.
+                type: string
+            type: object
+        type: object
+    served: true
+    storage: true
     subresources:
-      status: {}
       scale:
+        labelSelectorPath: .status.selector
         specReplicasPath: .spec.replicas
         statusReplicasPath: .status.replicas
-        labelSelectorPath: .status.selector
-    additionalPrinterColumns:
-    - name: Gateway
-      type: string
-      jsonPath: .status.gateway
-    - name: Address
-      type: string
-      jsonPath: .status.address
-    - name: Serving
-      type: string
-      jsonPath: .status.serving
-    - name: Ready
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Ready")].status
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Ready")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1270,99 +1277,99 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshGatewayRoute
     listKind: MeshGatewayRouteList
     plural: meshgatewayroutes
-    singular: meshgatewayroute
-    categories:
-    - kuma
     shortNames:
     - mgr
     - route
+    singular: meshgatewayroute
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshGatewayRoute resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1371,99 +1378,99 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshGateway
     listKind: MeshGatewayList
     plural: meshgateways
-    singular: meshgateway
-    categories:
-    - kuma
     shortNames:
     - mgw
     - gateway
+    singular: meshgateway
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshGateway resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1472,87 +1479,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshHealthCheck
     listKind: MeshHealthCheckList
     plural: meshhealthchecks
-    singular: meshhealthcheck
-    categories:
-    - kuma
     shortNames:
     - mhc
+    singular: meshhealthcheck
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshHealthCheck resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1561,87 +1568,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshHTTPRoute
     listKind: MeshHTTPRouteList
     plural: meshhttproutes
-    singular: meshhttproute
-    categories:
-    - kuma
     shortNames:
     - mhttpr
+    singular: meshhttproute
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshHTTPRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1650,87 +1657,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshIdentity
     listKind: MeshIdentityList
     plural: meshidentities
-    singular: meshidentity
-    categories:
-    - kuma
     shortNames:
     - mid
+    singular: meshidentity
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshIdentity resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1739,22 +1746,29 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshLoadBalancingStrategy
     listKind: MeshLoadBalancingStrategyList
     plural: meshloadbalancingstrategies
-    singular: meshloadbalancingstrategy
-    categories:
-    - kuma
     shortNames:
     - mlbs
+    singular: meshloadbalancingstrategy
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: >-
           MeshLoadBalancingStrategy resource of the Torii control plane, compatible with
           Kuma.
@@ -1763,65 +1777,58 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1830,87 +1837,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshMetric
     listKind: MeshMetricList
     plural: meshmetrics
-    singular: meshmetric
-    categories:
-    - kuma
     shortNames:
     - mm
+    singular: meshmetric
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshMetric resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1919,87 +1926,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshMultiZoneService
     listKind: MeshMultiZoneServiceList
     plural: meshmultizoneservices
-    singular: meshmultizoneservice
-    categories:
-    - kuma
     shortNames:
     - mzsvc
+    singular: meshmultizoneservice
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshMultiZoneService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2008,22 +2015,29 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshOpenTelemetryBackend
     listKind: MeshOpenTelemetryBackendList
     plural: meshopentelemetrybackends
-    singular: meshopentelemetrybackend
-    categories:
-    - kuma
     shortNames:
     - motb
+    singular: meshopentelemetrybackend
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: >-
           MeshOpenTelemetryBackend resource of the Torii control plane, compatible with
           Kuma.
@@ -2032,65 +2046,58 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2099,87 +2106,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshPassthrough
     listKind: MeshPassthroughList
     plural: meshpassthroughs
-    singular: meshpassthrough
-    categories:
-    - kuma
     shortNames:
     - mp
+    singular: meshpassthrough
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshPassthrough resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2188,87 +2195,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshProxyPatch
     listKind: MeshProxyPatchList
     plural: meshproxypatches
-    singular: meshproxypatch
-    categories:
-    - kuma
     shortNames:
     - mpp
+    singular: meshproxypatch
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshProxyPatch resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2277,87 +2284,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshRateLimit
     listKind: MeshRateLimitList
     plural: meshratelimits
-    singular: meshratelimit
-    categories:
-    - kuma
     shortNames:
     - mrl
+    singular: meshratelimit
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshRateLimit resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2366,87 +2373,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshRetry
     listKind: MeshRetryList
     plural: meshretries
-    singular: meshretry
-    categories:
-    - kuma
     shortNames:
     - mr
+    singular: meshretry
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshRetry resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2455,87 +2462,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshService
     listKind: MeshServiceList
     plural: meshservices
-    singular: meshservice
-    categories:
-    - kuma
     shortNames:
     - msvc
+    singular: meshservice
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2544,87 +2551,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshTCPRoute
     listKind: MeshTCPRouteList
     plural: meshtcproutes
-    singular: meshtcproute
-    categories:
-    - kuma
     shortNames:
     - mtcpr
+    singular: meshtcproute
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshTCPRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2633,87 +2640,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshTimeout
     listKind: MeshTimeoutList
     plural: meshtimeouts
-    singular: meshtimeout
-    categories:
-    - kuma
     shortNames:
     - mt
+    singular: meshtimeout
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshTimeout resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2722,87 +2729,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshTLS
     listKind: MeshTLSList
     plural: meshtlses
-    singular: meshtls
-    categories:
-    - kuma
     shortNames:
     - mtls
+    singular: meshtls
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshTLS resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2811,87 +2818,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshTrace
     listKind: MeshTraceList
     plural: meshtraces
-    singular: meshtrace
-    categories:
-    - kuma
     shortNames:
     - mtr
+    singular: meshtrace
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshTrace resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2900,87 +2907,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshTrafficPermission
     listKind: MeshTrafficPermissionList
     plural: meshtrafficpermissions
-    singular: meshtrafficpermission
-    categories:
-    - kuma
     shortNames:
     - mtp
+    singular: meshtrafficpermission
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshTrafficPermission resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -2989,87 +2996,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshTrust
     listKind: MeshTrustList
     plural: meshtrusts
-    singular: meshtrust
-    categories:
-    - kuma
     shortNames:
     - mtrust
+    singular: meshtrust
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshTrust resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3078,87 +3085,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: MeshZoneAddress
     listKind: MeshZoneAddressList
     plural: meshzoneaddresses
-    singular: meshzoneaddress
-    categories:
-    - kuma
     shortNames:
     - mza
+    singular: meshzoneaddress
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: MeshZoneAddress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3167,98 +3174,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: ProxyTemplate
     listKind: ProxyTemplateList
     plural: proxytemplates
-    singular: proxytemplate
-    categories:
-    - kuma
     shortNames:
     - proxy-template
+    singular: proxytemplate
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: ProxyTemplate resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3267,98 +3274,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: RateLimit
     listKind: RateLimitList
     plural: ratelimits
-    singular: ratelimit
-    categories:
-    - kuma
     shortNames:
     - rate-limit
+    singular: ratelimit
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: RateLimit resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3367,96 +3374,96 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: Retry
     listKind: RetryList
     plural: retries
     singular: retry
-    categories:
-    - kuma
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: Retry resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3465,96 +3472,96 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: Timeout
     listKind: TimeoutList
     plural: timeouts
     singular: timeout
-    categories:
-    - kuma
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: Timeout resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3563,98 +3570,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: TrafficLog
     listKind: TrafficLogList
     plural: trafficlogs
-    singular: trafficlog
-    categories:
-    - kuma
     shortNames:
     - traffic-log
+    singular: trafficlog
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: TrafficLog resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3663,98 +3670,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: TrafficPermission
     listKind: TrafficPermissionList
     plural: trafficpermissions
-    singular: trafficpermission
-    categories:
-    - kuma
     shortNames:
     - traffic-permission
+    singular: trafficpermission
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: TrafficPermission resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3763,98 +3770,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: TrafficRoute
     listKind: TrafficRouteList
     plural: trafficroutes
-    singular: trafficroute
-    categories:
-    - kuma
     shortNames:
     - traffic-route
+    singular: trafficroute
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: TrafficRoute resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3863,98 +3870,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: TrafficTrace
     listKind: TrafficTraceList
     plural: traffictraces
-    singular: traffictrace
-    categories:
-    - kuma
     shortNames:
     - traffic-trace
+    singular: traffictrace
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: TrafficTrace resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -3963,98 +3970,98 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: VirtualOutbound
     listKind: VirtualOutboundList
     plural: virtualoutbounds
-    singular: virtualoutbound
-    categories:
-    - kuma
     shortNames:
     - virtual-outbound
+    singular: virtualoutbound
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: VirtualOutbound resource of the Torii control plane, compatible with Kuma.
         properties:
+          mesh:
+            description: Name of the mesh that this resource belongs to. Defaults to `default`.
+            type: string
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
-          mesh:
-            type: string
-            description: Name of the mesh that this resource belongs to. Defaults to `default`.
-    subresources:
-      status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
     selectableFields:
     - jsonPath: .mesh
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -4063,87 +4070,87 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: Workload
     listKind: WorkloadList
     plural: workloads
-    singular: workload
-    categories:
-    - kuma
     shortNames:
     - wl
+    singular: workload
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.labels.kuma\.io/mesh
+      name: Mesh
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: Workload resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Mesh
-      type: string
-      jsonPath: .metadata.labels.kuma\.io/mesh
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -4152,90 +4159,90 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: ZoneEgress
     listKind: ZoneEgressList
     plural: zoneegresses
-    singular: zoneegress
-    categories:
-    - kuma
     shortNames:
     - ze
+    singular: zoneegress
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: ZoneEgress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -4244,90 +4251,90 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: ZoneIngress
     listKind: ZoneIngressList
     plural: zoneingresses
-    singular: zoneingress
-    categories:
-    - kuma
     shortNames:
     - zi
+    singular: zoneingress
   scope: Namespaced
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: ZoneIngress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -4336,85 +4343,85 @@ metadata:
 spec:
   group: kuma.io
   names:
+    categories:
+    - kuma
     kind: Zone
     listKind: ZoneList
     plural: zones
     singular: zone
-    categories:
-    - kuma
   scope: Cluster
   versions:
-  - name: v1alpha1
-    served: true
-    storage: true
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
     schema:
       openAPIV3Schema:
-        type: object
         description: Zone resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            type: object
-            x-kubernetes-preserve-unknown-fields: true
             properties:
               conditions:
-                type: array
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
                 items:
-                  type: object
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
                   required:
                   - lastTransitionTime
                   - message
                   - reason
                   - status
                   - type
-                  properties:
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                    message:
-                      type: string
-                      maxLength: 32768
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                      minimum: 0
-                    reason:
-                      type: string
-                      minLength: 1
-                      maxLength: 1024
-                    status:
-                      type: string
-                      enum:
-                      - "True"
-                      - "False"
-                      - Unknown
-                    type:
-                      type: string
-                      maxLength: 316
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               revision:
-                type: integer
-                format: int64
                 description: Control plane revision at which this object was stored.
+                format: int64
+                type: integer
               served:
-                type: string
                 description: Number of proxies that serve this resource out of those expected to, e.g. `2/3`.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
     subresources:
       status: {}
-    additionalPrinterColumns:
-    - name: Accepted
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Accepted")].status
-    - name: Served
-      type: string
-      jsonPath: .status.served
-    - name: Reason
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Served")].reason
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
