@@ -313,6 +313,14 @@ impl KindEntry {
         matches!(self.validator, Validator::Opaque(fields) if opaque::selects_proxies(fields))
     }
 
+    /// Returns the top-level fields of an opaque kind's spec, or `None` for any other kind.
+    pub(crate) fn opaque_fields(&self) -> Option<&'static [opaque::Field]> {
+        match self.validator {
+            Validator::Message { .. } => None,
+            Validator::Opaque(fields) => Some(fields),
+        }
+    }
+
     /// Validates an encoded spec and applies its defaults.
     ///
     /// # Errors

@@ -6,8 +6,10 @@
 //! [`Descriptor`].
 
 pub mod admission;
+pub mod audit;
 mod compact_map;
 pub mod defaults;
+pub mod digest;
 pub mod duration;
 pub mod format;
 pub mod http_match;
@@ -23,6 +25,7 @@ pub mod policy;
 pub mod re2;
 pub mod redact;
 pub mod registry;
+pub mod schema;
 pub mod secret_refs;
 pub mod tags;
 pub mod tunnel;

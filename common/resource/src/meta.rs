@@ -7,6 +7,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::compact_map::CompactMap;
 use crate::kind::Kind;
@@ -14,7 +15,18 @@ use crate::kind::Kind;
 /// Sequence number of a committed batch of changes. Starts at 1 and increases by one per applied
 /// batch; 0 means no changes yet.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    ToSchema,
 )]
 #[serde(transparent)]
 pub struct Revision(pub u64);
@@ -60,9 +72,10 @@ impl fmt::Display for KindName {
 }
 
 /// Identifies a resource. `mesh` is empty for global-scoped kinds. Ordered by kind, mesh and name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 pub struct ResourceKey {
     /// Kind name.
+    #[schema(value_type = String)]
     pub kind: KindName,
     /// Mesh name, or empty.
     pub mesh: String,

@@ -1,9 +1,10 @@
 //! The effect of a write on one resource.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Result of one change in a proposal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum Outcome {
     /// The key was created.
     Created,

@@ -18,6 +18,7 @@ use serde_json::{Map, Value};
 use crate::format::node::DocumentNode;
 use crate::violation::Violations;
 
+pub(crate) use encode::declared_fields;
 pub(crate) use suggest::nearest;
 
 /// How to handle unknown fields.

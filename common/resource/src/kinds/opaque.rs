@@ -15,13 +15,13 @@ use crate::violation::Violations;
 /// A top-level field of a spec.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Field {
-    name: &'static str,
-    field_type: FieldType,
-    required: bool,
+    pub(crate) name: &'static str,
+    pub(crate) field_type: FieldType,
+    pub(crate) required: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FieldType {
+pub(crate) enum FieldType {
     String,
     Number,
     Object,
@@ -105,7 +105,7 @@ pub(crate) const ZONE_ADDRESS: &[Field] = &[
 pub(crate) const WORKLOAD: &[Field] = &[];
 
 /// Kinds that a `targetRef` may select.
-const TARGET_KINDS: [&str; 9] = [
+pub(crate) const TARGET_KINDS: [&str; 9] = [
     "Mesh",
     "MeshSubset",
     "MeshGateway",

@@ -1,0 +1,267 @@
+//! JSON schemas of the resource kinds, generated from their protobuf descriptors. The OpenAPI
+//! document and the CRDs both use them.
+//!
+//! A schema describes the structure that [`proto_json`](crate::format::proto_json) decodes and
+//! encodes. It does not express validation rules, so a write can still reject a matching document.
+
+#[cfg(test)]
+mod tests;
+
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use serde_json::{Map, Value, json};
+
+use crate::format::proto_json::declared_fields;
+use crate::kind::{KindEntry, Scope};
+use crate::kinds::opaque::{Field, FieldType, TARGET_KINDS};
+
+/// A duration in Go's syntax.
+const DURATION_PATTERN: &str = r"^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$";
+/// A quoted integer.
+const INTEGER_PATTERN: &str = "^-?(0|[1-9][0-9]*)$";
+
+/// The schema language to generate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SchemaDialect {
+    /// JSON Schema 2020-12, as in OpenAPI 3.1. Unknown fields are invalid.
+    JsonSchema,
+    /// A Kubernetes structural schema, for a CRD. It declares only types, and preserves unknown
+    /// fields. Otherwise the API server would prune misspelled fields and protobuf field names
+    /// before the webhook sees them.
+    Structural,
+}
+
+/// Returns the schema of a kind's spec, which is the `spec` of its Kubernetes object.
+pub fn spec(kind: &KindEntry, dialect: SchemaDialect) -> Value {
+    if let Some(fields) = kind.opaque_fields() {
+        return dialect.opaque_spec(fields);
+    }
+    let message = torii_proto::descriptor::kuma().get_message_by_name(kind.descriptor.message);
+    message.map_or_else(|| dialect.any_object(), |message| dialect.message(&message))
+}
+
+/// Returns the JSON Schema of a resource in Universal format, as the REST API accepts and returns
+/// it.
+pub fn universal(kind: &KindEntry) -> Value {
+    let time = json!({"type": ["string", "null"], "format": "date-time", "readOnly": true});
+    let mut properties = json!({
+        "type": {"type": "string", "enum": [kind.descriptor.name]},
+        "mesh": {"type": ["string", "null"]},
+        "name": {"type": "string", "minLength": 1},
+        "labels": {"type": ["object", "null"], "additionalProperties": {"type": "string"}},
+        "creationTime": time,
+        "modificationTime": time,
+        "kri": {"type": "string", "readOnly": true, "description": "Kuma resource identifier."},
+        "status": {"readOnly": true, "description": "Ignored."},
+    });
+    if kind.descriptor.scope == Scope::Global {
+        properties["mesh"] = json!({"readOnly": true, "description": "Ignored."});
+    }
+    let spec = spec(kind, SchemaDialect::JsonSchema);
+    let (mut document, required) = if kind.descriptor.is_opaque() {
+        let document = json!({
+            "type": "object",
+            "properties": {"spec": spec},
+            "additionalProperties": false,
+        });
+        (document, json!(["type", "name", "spec"]))
+    } else {
+        (spec, json!(["type", "name"]))
+    };
+    if let (Some(all), Value::Object(fields)) =
+        (properties.as_object_mut(), document["properties"].take())
+    {
+        all.extend(fields);
+    }
+    document["properties"] = properties;
+    document["required"] = required;
+    document
+}
+
+impl SchemaDialect {
+    fn message(self, message: &MessageDescriptor) -> Value {
+        let fields = || declared_fields(message);
+        let properties = fields().map(|field| {
+            (
+                field.json_name().to_owned(),
+                self.optional(self.field(&field)),
+            )
+        });
+        let mut schema = self.object(properties.collect());
+        let proto_names: Vec<String> = fields()
+            .filter(|field| field.name() != field.json_name())
+            .map(|field| field.name().to_owned())
+            .collect();
+        // A pattern keeps these names out of generated clients, where they would collide with the
+        // JSON names.
+        if self == Self::JsonSchema && !proto_names.is_empty() {
+            let pattern = format!("^({})$", proto_names.join("|"));
+            schema["patternProperties"] = json!({ pattern: {} });
+        }
+        schema
+    }
+
+    fn field(self, field: &FieldDescriptor) -> Value {
+        match field.kind() {
+            Kind::Message(entry) if field.is_map() => {
+                let value = self.value(&entry.map_entry_value_field().kind());
+                json!({"type": "object", "additionalProperties": value})
+            }
+            kind if field.is_list() => json!({"type": "array", "items": self.value(&kind)}),
+            kind => self.value(&kind),
+        }
+    }
+
+    fn value(self, kind: &Kind) -> Value {
+        match (kind, self) {
+            (Kind::Message(message), _) => self.message_value(message),
+            (Kind::Bool, _) => json!({"type": "boolean"}),
+            (Kind::String, _) | (Kind::Bytes, Self::Structural) => json!({"type": "string"}),
+            (Kind::Bytes, Self::JsonSchema) => json!({"type": "string", "format": "byte"}),
+            (Kind::Double | Kind::Float, Self::JsonSchema) => json!({"type": ["number", "string"]}),
+            // A structural schema has no type for "number or string".
+            (Kind::Double | Kind::Float, Self::Structural) => {
+                json!({"x-kubernetes-preserve-unknown-fields": true})
+            }
+            (Kind::Enum(values), _) => {
+                let names: Vec<_> = values.values().map(|v| v.name().to_owned()).collect();
+                self.enumeration(&names)
+            }
+            (Kind::Uint32 | Kind::Fixed32, _) => self.integer(0, u32::MAX.into()),
+            (Kind::Uint64 | Kind::Fixed64, _) => self.integer(0, u64::MAX),
+            (Kind::Int32 | Kind::Sint32 | Kind::Sfixed32, _) => {
+                self.integer(i32::MIN.into(), i32::MAX.unsigned_abs().into())
+            }
+            (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => {
+                self.integer(i64::MIN, i64::MAX.unsigned_abs())
+            }
+        }
+    }
+
+    /// Returns the schema of a message, or of the value that stands for a well-known type.
+    fn message_value(self, message: &MessageDescriptor) -> Value {
+        match (message.full_name().strip_prefix("google.protobuf."), self) {
+            (None, _) => self.message(message),
+            (Some("Duration" | "Timestamp"), Self::Structural) => json!({"type": "string"}),
+            (Some("Duration"), _) => json!({"type": "string", "pattern": DURATION_PATTERN}),
+            (Some("Timestamp"), _) => json!({"type": "string", "format": "date-time"}),
+            (Some("Struct"), _) => self.any_object(),
+            // A wrapper, such as `UInt32Value`.
+            (Some(_), _) => match message.get_field_by_name("value") {
+                Some(field) => self.field(&field),
+                None => self.message(message),
+            },
+        }
+    }
+
+    /// Integers may be quoted (resources §1.3, D4), and 64-bit integers are returned quoted.
+    fn integer(self, minimum: i64, maximum: u64) -> Value {
+        match self {
+            Self::JsonSchema => json!({
+                "type": ["integer", "string"],
+                "minimum": minimum,
+                "maximum": maximum,
+                "pattern": INTEGER_PATTERN,
+            }),
+            Self::Structural => json!({"x-kubernetes-int-or-string": true}),
+        }
+    }
+
+    /// An enum value is a name or any number. A number without a name is returned unchanged.
+    fn enumeration(self, names: &[String]) -> Value {
+        match self {
+            Self::JsonSchema => json!({"anyOf": [
+                {"type": "string", "enum": names},
+                {"type": "integer", "format": "int32"},
+            ]}),
+            Self::Structural => json!({
+                "x-kubernetes-int-or-string": true,
+                "description": format!("One of {}.", names.join(", ")),
+            }),
+        }
+    }
+
+    fn opaque_spec(self, fields: &[Field]) -> Value {
+        let properties = fields.iter().map(|field| {
+            let schema = self.opaque_value(field.field_type);
+            let schema = if field.required {
+                schema
+            } else {
+                self.optional(schema)
+            };
+            (field.name.to_owned(), schema)
+        });
+        let required = fields.iter().filter(|field| field.required);
+        let required: Vec<_> = required.map(|field| field.name).collect();
+        self.require(self.object(properties.collect()), &required)
+    }
+
+    fn opaque_value(self, field_type: FieldType) -> Value {
+        let object_with = |name: &str, schema: Value| {
+            let mut object = self.any_object();
+            object["properties"] = json!({ name: schema });
+            self.require(object, &[name])
+        };
+        match (field_type, self) {
+            (FieldType::String, _) => json!({"type": "string"}),
+            (FieldType::Number, _) => json!({"type": "number"}),
+            (FieldType::Object, _) => self.any_object(),
+            (FieldType::List, Self::JsonSchema) => json!({"type": "array", "items": {}}),
+            (FieldType::List, Self::Structural) => {
+                json!({"type": "array", "items": {"x-kubernetes-preserve-unknown-fields": true}})
+            }
+            (FieldType::Target, Self::JsonSchema) => {
+                object_with("kind", json!({"type": "string", "enum": TARGET_KINDS}))
+            }
+            (FieldType::Target, Self::Structural) => object_with("kind", json!({"type": "string"})),
+            (FieldType::Targets, _) => {
+                let item = object_with("targetRef", self.opaque_value(FieldType::Target));
+                json!({"type": "array", "items": item})
+            }
+        }
+    }
+
+    /// Returns the schema of an object that has only these properties.
+    fn object(self, properties: Map<String, Value>) -> Value {
+        let mut object = self.any_object();
+        if !properties.is_empty() {
+            object["properties"] = properties.into();
+        }
+        if self == Self::JsonSchema {
+            object["additionalProperties"] = false.into();
+        }
+        object
+    }
+
+    fn any_object(self) -> Value {
+        match self {
+            Self::JsonSchema => json!({"type": "object"}),
+            Self::Structural => {
+                json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
+            }
+        }
+    }
+
+    fn require(self, mut object: Value, names: &[&str]) -> Value {
+        if self == Self::JsonSchema && !names.is_empty() {
+            object["required"] = names.into();
+        }
+        object
+    }
+
+    /// Allows `null`, which means the same as omitting the field. The Kubernetes API server removes
+    /// such fields itself.
+    fn optional(self, mut schema: Value) -> Value {
+        if self == Self::Structural {
+            return schema;
+        }
+        if let Some(Value::Array(alternatives)) = schema.get_mut("anyOf") {
+            alternatives.push(json!({"type": "null"}));
+            return schema;
+        }
+        match &mut schema["type"] {
+            Value::Array(types) => types.push("null".into()),
+            single => *single = json!([single.take(), "null"]),
+        }
+        schema
+    }
+}
