@@ -18,6 +18,7 @@ use prost::Message as _;
 use torii_api::resources::system_change::copy;
 use torii_api::tokens::token_records::{self, TokenRecord};
 use torii_api::{AuthenticatedRequest, Problem, Routes};
+use torii_api_types::maintenance::StagedPart;
 pub use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
 use torii_auth::keys::KeySecretRole;
 use torii_auth::rbac::Action;
@@ -87,7 +88,7 @@ async fn stage(
     let view = request.api.store.linearizable().await?;
     let resources = prepare_part(part == 0, backup.resources, &view);
     request.api.store.stage(number, part, resources).await?;
-    Ok(axum::Json(serde_json::json!({})).into_response())
+    Ok(axum::Json(StagedPart {}).into_response())
 }
 
 /// Prepares a part of a backup for staging.

@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use torii_resource::{Outcome, ResourceKey, Revision};
+use utoipa::ToSchema;
 
 /// Response body of a batch apply or its dry run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AppliedBatch {
     /// Revision that contains all documents.
     pub revision: Revision,
@@ -17,7 +18,7 @@ pub struct AppliedBatch {
 }
 
 /// Outcome of applying one document.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AppliedDocument {
     /// Zero-based index of the document in the batch.
     pub document: usize,
@@ -32,9 +33,11 @@ pub struct AppliedDocument {
     pub outcome: Outcome,
     /// The resource before the change, if it existed. Set only for dry runs and history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = crate::resources::any_resource)]
     pub before: Option<Value>,
     /// The resource after the change, if it exists. Set only for dry runs and history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = crate::resources::any_resource)]
     pub after: Option<Value>,
 }
 

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use torii_auth::TrustBundle;
+use utoipa::ToSchema;
 
 /// Response body of `GET /torii/ca`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CaStatus {
     /// Current rotation phase, or `None` if the CA has never been rotated.
@@ -24,7 +25,7 @@ pub struct CaStatus {
 }
 
 /// Request body of `POST /torii/ca`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct CaRotationRequest {
     /// Generates a new CA and starts a rotation, unless one is in progress.
@@ -40,7 +41,7 @@ pub struct CaRotationRequest {
 }
 
 /// Request body of `POST /torii/ca/ack`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TrustBundleAck {
     /// Digest of the trust bundle that the caller now uses.
@@ -48,7 +49,7 @@ pub struct TrustBundleAck {
 }
 
 /// Phase of a CA rotation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CaRotationPhase {
     /// All nodes, zones and users add the new CA to their trust bundle. Nodes still present

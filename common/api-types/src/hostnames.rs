@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The hostnames of all meshes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HostnameList {
     /// Assigned hostnames, sorted by name.
     pub names: Vec<HostnameEntry>,
@@ -15,7 +16,7 @@ pub struct HostnameList {
 }
 
 /// A hostname with its VIPs and targets.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HostnameEntry {
     /// The hostname.
     pub name: String,
@@ -24,13 +25,14 @@ pub struct HostnameEntry {
     pub aliases: Vec<String>,
     /// The current VIP, followed by previous VIPs that still route. If IPv6 VIPs are enabled, each
     /// address is followed by its IPv6 counterpart. Empty until a VIP is allocated.
+    #[schema(value_type = Vec<String>)]
     pub addresses: Vec<IpAddr>,
     /// Targets, sorted by port.
     pub ports: Vec<HostnamePort>,
 }
 
 /// The target of one port of a hostname.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct HostnamePort {
     /// Port number.
     pub port: u16,
@@ -42,7 +44,7 @@ pub struct HostnamePort {
 }
 
 /// A hostname that a provider requested but did not get.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UnassignedHostname {
     /// The hostname as specified.
     pub name: String,

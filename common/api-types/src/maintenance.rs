@@ -1,12 +1,13 @@
-//! Requests and responses for restoring a backup and rotating store keys.
+//! Requests and responses for store maintenance, restores and zone recovery.
 
 use serde::{Deserialize, Serialize};
 use torii_resource::Revision;
+use utoipa::ToSchema;
 
 use crate::tokens::TokenRecord;
 
 /// Ids of the store's encryption keys. The first is the active key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StoreKeyList {
     /// Key ids, each 16 hexadecimal digits.
     pub keys: Vec<String>,
@@ -16,7 +17,7 @@ pub struct StoreKeyList {
 }
 
 /// Request that commits a restore after all parts have been uploaded.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RestoreCommitRequest {
     /// Number of parts.
     pub parts: u32,
@@ -31,10 +32,31 @@ pub struct RestoreCommitRequest {
 }
 
 /// The state after a restore.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RestoreResponse {
     /// The new revision.
     pub revision: Revision,
     /// The new epoch.
     pub epoch: u64,
+}
+
+/// Response to the upload of one part of a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct StagedPart {}
+
+/// The revisions that remain readable after a compaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RetainedRevisions {
+    /// Oldest readable revision.
+    pub oldest: Revision,
+    /// Current revision.
+    pub newest: Revision,
+}
+
+/// Response to `POST /torii/accept-global`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AcceptGlobalResponse {
+    /// Warnings that did not prevent the approval.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }

@@ -4,9 +4,10 @@ use std::fmt;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Response body of `DELETE /torii/members/{name}`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RemoveMemberResponse {
     /// Remaining risks and follow-up actions for the operator.
@@ -14,7 +15,7 @@ pub struct RemoveMemberResponse {
 }
 
 /// Response body of `GET /torii/members`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberList {
     /// All members, sorted by name.
@@ -22,7 +23,7 @@ pub struct MemberList {
 }
 
 /// A member, as seen by the responding node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberInfo {
     /// Node name.
@@ -40,24 +41,27 @@ pub struct MemberInfo {
 }
 
 /// Request body of `POST /torii/members`, which issues a join token.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenRequest {
     /// Name of the new node.
     pub name: String,
     /// IP address that the new node will use for all ports.
+    #[schema(value_type = String, example = "10.0.0.4")]
     pub address: IpAddr,
     /// Lifetime of the token, such as `1h`.
+    #[schema(example = "1h")]
     pub valid_for: String,
 }
 
-/// Response to a [`JoinTokenRequest`].
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// Response body of `POST /torii/members`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinTokenResponse {
     /// The token that the new node authenticates with.
     pub token: String,
     /// Address of the responding node.
+    #[schema(value_type = String, example = "10.0.0.4")]
     pub at: IpAddr,
 }
 
@@ -70,15 +74,15 @@ impl fmt::Debug for JoinTokenResponse {
 }
 
 /// Request body of `POST /torii/members/join`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinRequest {
     /// Certificate signing request (PEM). The private key stays on the joining node.
     pub certificate_request: String,
 }
 
-/// Response to a [`JoinRequest`], with the contents of the new node's directory.
-#[derive(Clone, Serialize, Deserialize)]
+/// Response body of `POST /torii/members/join`, with the contents of the new node's directory.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinResponse {
     /// Cluster ID.
@@ -104,10 +108,11 @@ impl fmt::Debug for JoinResponse {
 }
 
 /// A node's name and address.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterMember {
     /// Node name, unique in the cluster.
     pub name: String,
     /// IP address that the node uses for all ports.
+    #[schema(value_type = String, example = "10.0.0.4")]
     pub address: IpAddr,
 }

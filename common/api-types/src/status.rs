@@ -5,6 +5,7 @@ mod sync_state;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use torii_auth::Validity;
 use torii_proto::torii::status::v1 as wire;
@@ -12,7 +13,7 @@ use torii_proto::torii::status::v1 as wire;
 pub use sync_state::{at_revision, is_in_sync};
 
 /// Response to `GET /torii/status` on a global or zone control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
     /// `global` or `zone`.
@@ -43,7 +44,7 @@ pub struct Status {
 }
 
 /// The next credential of one kind to expire.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NextExpiry {
     /// Kind of token or certificate, such as `zone token`.
@@ -55,7 +56,7 @@ pub struct NextExpiry {
 }
 
 /// The zones that receive a Secret. An item of `GET /torii/secrets`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SecretPlacement {
     /// Mesh of the Secret.
     pub mesh: String,
@@ -66,7 +67,7 @@ pub struct SecretPlacement {
 }
 
 /// A node of a store's Raft group.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedNode {
     /// Node name.
@@ -82,7 +83,7 @@ pub struct ReportedNode {
 }
 
 /// Status of a zone as seen by the global control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedZone {
     /// Zone name.
@@ -136,7 +137,18 @@ pub struct ReportedZone {
 
 /// Sync state of a proxy, relative to one revision or to everything that its zone has stored.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    ToSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum ProxyState {
@@ -154,7 +166,7 @@ pub enum ProxyState {
 }
 
 /// Status of a proxy as reported by its zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedProxy {
     /// `mesh/name` of its Dataplane.
@@ -185,7 +197,7 @@ pub struct ReportedProxy {
 }
 
 /// An xDS update that Envoy rejected (a NACK).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedRejection {
     /// xDS type URL.
@@ -200,7 +212,18 @@ pub struct ReportedRejection {
 
 /// Impact of a problem on client traffic.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    ToSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
@@ -214,7 +237,7 @@ pub enum Severity {
 }
 
 /// Configuration that is not served as its author may expect, or soon will not be.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedProblem {
     /// Impact on client traffic.
@@ -235,7 +258,7 @@ pub struct ReportedProblem {
 
 /// One line of the response to `GET /torii/propagation/{revision}`. A line is sent on each change,
 /// and the last one has `done` set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PropagationStatus {
     /// The requested revision.

@@ -1,11 +1,65 @@
-//! Requests and responses of `/torii/tokens` and `/who-am-i`.
+//! Requests and responses of `/tokens`, `/torii/tokens` and `/who-am-i`.
+
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use torii_auth::{KeyRing, TokenFamily, TokenKind, token};
+use utoipa::ToSchema;
+
+/// Body of `POST /tokens/dataplane`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DataplaneTokenRequest {
+    /// Name of the Dataplane. Empty for a token that is valid for any name.
+    pub name: String,
+    /// Mesh of the Dataplane.
+    #[schema(required, example = "default")]
+    pub mesh: String,
+    /// Allowed values for each tag of the Dataplane.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tags: Option<BTreeMap<String, Vec<String>>>,
+    /// Proxy type: `dataplane`, `ingress`, `egress` or empty.
+    pub r#type: String,
+    /// Workload that the Dataplane belongs to.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub workload: String,
+    /// Lifetime, such as `24h`. The default and maximum is ten years.
+    #[schema(example = "24h")]
+    pub valid_for: String,
+}
+
+/// Body of `POST /tokens/zone`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ZoneTokenRequest {
+    /// Name of the zone.
+    #[schema(required, example = "east")]
+    pub zone: String,
+    /// What the token authenticates: any of `cp`, `ingress` and `egress`.
+    #[schema(required, nullable = false, example = json!(["cp"]))]
+    pub scope: Option<Vec<String>>,
+    /// Lifetime, such as `24h`. The default and maximum is ten years.
+    #[schema(example = "24h")]
+    pub valid_for: String,
+}
+
+/// Body of `POST /tokens/user`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct UserTokenRequest {
+    /// Name of the user.
+    #[schema(required, example = "jo")]
+    pub name: String,
+    /// Groups of the user, such as `mesh-system:admin`.
+    pub groups: Option<Vec<String>>,
+    /// Lifetime, such as `24h`. The maximum is ten years.
+    #[schema(required, example = "24h")]
+    pub valid_for: String,
+}
 
 /// Record of an issued token.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenRecord {
     /// Token id (`jti`), used for revocation.
@@ -69,14 +123,14 @@ impl TokenRecord {
 }
 
 /// Response to `GET /torii/tokens`, and to a revocation, where it lists the revoked tokens.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TokenList {
     /// Tokens, sorted by expiry.
     pub tokens: Vec<TokenRecord>,
 }
 
 /// Body of `POST /torii/tokens/revoke`. Selects tokens by id, by name, or both.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RevokeRequest {
     /// Ids of the tokens to revoke.
@@ -91,7 +145,7 @@ pub struct RevokeRequest {
 }
 
 /// Body of `POST /torii/tokens/keys`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RotateRequest {
     /// Token kind whose signing key to rotate: `user`, `zone` or `dataplane`.
@@ -101,7 +155,7 @@ pub struct RotateRequest {
 }
 
 /// Response to a `RotateRequest`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RotateResponse {
     /// The secret that holds the new key.
     pub key: String,
@@ -110,7 +164,7 @@ pub struct RotateResponse {
 }
 
 /// Response to `GET /who-am-i`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WhoAmI {
     /// Name of the user or other principal.
     pub name: String,

@@ -3,10 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use torii_resource::Revision;
+use utoipa::ToSchema;
 
 /// One line of the watch stream. An event without changes reports progress: everything up to its
 /// revision has been sent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WatchEvent {
     /// Revision of the changes.
@@ -38,7 +39,7 @@ impl WatchEvent {
 }
 
 /// A changed resource in a `WatchEvent`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WatchChange {
     /// Resource kind.
     pub r#type: String,
@@ -49,5 +50,6 @@ pub struct WatchChange {
     pub name: String,
     /// The resource after the change. Absent if it was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = crate::resources::any_resource)]
     pub resource: Option<Value>,
 }

@@ -7,13 +7,12 @@ pub(crate) mod sign;
 pub mod token_lifecycle;
 pub mod token_records;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, Method, StatusCode, header};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use torii_api_types::tokens::{DataplaneTokenRequest, UserTokenRequest, ZoneTokenRequest};
 use torii_auth::token::TEN_YEARS;
 use torii_auth::{Action, duration};
 use torii_resource::Violations;
@@ -27,40 +26,10 @@ const REASON_EMPTY: &str = "cannot be empty";
 const REASON_UNPRINTABLE: &str =
     "must contain only letters, digits, punctuation and spaces, and be at most 253 characters long";
 
-/// Body of `POST /tokens/dataplane`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct DataplaneRequest {
-    pub(crate) name: String,
-    pub(crate) mesh: String,
-    pub(crate) tags: Option<BTreeMap<String, Vec<String>>>,
-    pub(crate) r#type: String,
-    pub(crate) workload: String,
-    valid_for: String,
-}
-
-/// Body of `POST /tokens/zone`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct ZoneRequest {
-    pub(crate) zone: String,
-    pub(crate) scope: Option<Vec<String>>,
-    valid_for: String,
-}
-
-/// Body of `POST /tokens/user`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct UserRequest {
-    pub(crate) name: String,
-    pub(crate) groups: Option<Vec<String>>,
-    valid_for: String,
-}
-
 pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateDataplaneToken)?;
-        let Some(body) = parse_body::<DataplaneRequest>(&request) else {
+        let Some(body) = parse_body::<DataplaneTokenRequest>(&request) else {
             return Ok(None);
         };
         let mut violations = Violations::new();
@@ -92,7 +61,7 @@ pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Resp
 pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateZoneToken)?;
-        let Some(body) = parse_body::<ZoneRequest>(&request) else {
+        let Some(body) = parse_body::<ZoneTokenRequest>(&request) else {
             return Ok(None);
         };
         let mut violations = Violations::new();
@@ -114,7 +83,7 @@ pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response 
 pub(crate) async fn issue_user_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateUserToken)?;
-        let Some(body) = parse_body::<UserRequest>(&request) else {
+        let Some(body) = parse_body::<UserTokenRequest>(&request) else {
             return Ok(None);
         };
         let mut violations = Violations::new();

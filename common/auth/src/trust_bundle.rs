@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use utoipa::ToSchema;
 
 use crate::tls::{TlsError, certificates_from_pem, fingerprint};
 
@@ -14,7 +15,7 @@ use crate::tls::{TlsError, certificates_from_pem, fingerprint};
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
 /// The CAs of a cluster whose CA has been rotated at least once.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TrustBundle {
     /// PEM certificates of the trusted CAs. The first one issues new certificates.

@@ -7,6 +7,7 @@ use memchr::memmem;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::token;
@@ -17,7 +18,7 @@ const MAX_WARNING_PERIOD: Duration = Duration::from_secs(30 * 24 * 3600);
 const WARNING_LIFETIME_DIVISOR: i32 = 5;
 
 /// The validity period of a token or certificate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct Validity {
     /// End of the period (exclusive).
     pub until: Timestamp,

@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
 use torii_api::Problem;
+use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::ConfigForm;
 use torii_render::{ConfigDocument, RedactionMode, TypeUrl};
@@ -32,7 +33,7 @@ impl ProxyQueryHandler {
     ) -> Result<Response, Problem> {
         let document = self.build_document(proxy).await?;
         Ok(match form {
-            ConfigForm::ByName => axum::Json(document).into_response(),
+            ConfigForm::ByName => axum::Json(by_name(document)).into_response(),
             ConfigForm::ByType => axum::Json(group_by_type(document)).into_response(),
             ConfigForm::Dump => axum::Json(to_config_dump(document, false)).into_response(),
             ConfigForm::DumpWithEndpoints => {
@@ -64,7 +65,30 @@ impl ProxyQueryHandler {
     }
 }
 
-fn group_by_type(document: ConfigDocument) -> Value {
+fn by_name(document: ConfigDocument) -> ProxyConfig {
+    let ConfigDocument {
+        listeners,
+        routes,
+        clusters,
+        endpoints,
+        secrets,
+        runtimes,
+        scoped_routes,
+        extension_configs,
+    } = document;
+    ProxyConfig {
+        listeners,
+        routes,
+        clusters,
+        endpoints,
+        secrets,
+        runtimes,
+        scoped_routes,
+        extension_configs,
+    }
+}
+
+fn group_by_type(document: ConfigDocument) -> ProxyConfigByType {
     let types = [
         (TypeUrl::Cluster, document.clusters),
         (TypeUrl::Endpoint, document.endpoints),
@@ -75,14 +99,14 @@ fn group_by_type(document: ConfigDocument) -> Value {
         (TypeUrl::ExtensionConfig, document.extension_configs),
     ];
     let types = types.into_iter().filter(|(_, all)| !all.is_empty());
-    let types: BTreeMap<&str, _> = types
-        .map(|(type_url, all)| (type_url.as_str(), all))
-        .collect();
-    json!({"xds": types})
+    let types = types.map(|(type_url, all)| (type_url.as_str().to_owned(), all));
+    ProxyConfigByType {
+        xds: types.collect(),
+    }
 }
 
 /// Formats the dynamic resources like Envoy's `/config_dump`.
-fn to_config_dump(document: ConfigDocument, include_endpoints: bool) -> Value {
+fn to_config_dump(document: ConfigDocument, include_endpoints: bool) -> EnvoyConfigDump {
     let section = |dump: &str, list: &str, items: Vec<Value>| {
         let type_url = format!("type.googleapis.com/envoy.admin.v3.{dump}");
         json!({"@type": type_url, list: items})
@@ -164,7 +188,7 @@ fn to_config_dump(document: ConfigDocument, include_endpoints: bool) -> Value {
         );
         configs.push(section("EcdsConfigDump", "ecds_filters", all));
     }
-    json!({"configs": configs})
+    EnvoyConfigDump { configs }
 }
 
 #[cfg(test)]
@@ -182,7 +206,7 @@ mod tests {
             extension_configs: named("x"),
             ..ConfigDocument::default()
         };
-        let without_endpoints = to_config_dump(document(), false);
+        let without_endpoints = json!(to_config_dump(document(), false));
         let cluster = &without_endpoints["configs"][0]["dynamic_active_clusters"][0]["cluster"];
         let type_url = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
         assert_eq!(*cluster, json!({"@type": type_url, "name": "c"}));
@@ -193,7 +217,7 @@ mod tests {
         let scopes = &scopes["dynamic_scoped_route_configs"][0];
         assert_eq!(scopes["scoped_route_configs"][0]["name"], "h");
         assert_eq!(extensions["ecds_filters"][0]["ecds_filter"]["name"], "x");
-        let with_endpoints = to_config_dump(document(), true);
+        let with_endpoints = json!(to_config_dump(document(), true));
         let endpoints = &with_endpoints["configs"][1]["dynamic_endpoint_configs"][0];
         assert_eq!(endpoints["endpoint_config"]["name"], "c");
     }

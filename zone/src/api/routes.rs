@@ -17,6 +17,7 @@ use torii_api::{
     AuthenticatedRequest, Problem, RestRoute, Routes, admin::maintenance, inspect::proxy_query,
     title,
 };
+use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
@@ -105,7 +106,7 @@ async fn post_accept_global(
     state.reconnect.notify_one();
     let audit_warning = request.audit("Global", "next", Outcome::Updated).await;
     let warnings: Vec<_> = audit_warning.into_iter().collect();
-    Ok(axum::Json(serde_json::json!({ "warnings": warnings })).into_response())
+    Ok(axum::Json(AcceptGlobalResponse { warnings }).into_response())
 }
 
 /// Streams a snapshot from which a standby can take over this zone.

@@ -2,11 +2,9 @@
 
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
-use serde::{Deserialize, Serialize};
+pub use torii_api_types::audit::AuditPage;
 use torii_auth::Action;
 use torii_resource::Revision;
-use torii_store::Digest;
-use torii_store::state::audit::AuditRecord;
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::read::{requested_view, with_revision};
@@ -15,18 +13,6 @@ use crate::{server::http_errors, server::json};
 
 /// Default and maximum number of records per response.
 const MAX_PAGE_SIZE: usize = 1000;
-
-/// A page of the audit log.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct AuditPage {
-    /// Chain hash preceding the first record.
-    pub before: Digest,
-    /// Consecutive records, oldest first.
-    pub records: Vec<AuditRecord>,
-    /// Whether more records follow.
-    pub more: bool,
-}
 
 /// Returns at most `size` records after revision `after`. By default, starts at the oldest retained
 /// record.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::stream;
 use http::{HeaderValue, Method, StatusCode, header};
 use tokio::sync::mpsc;
+use torii_api_types::maintenance::RetainedRevisions;
 pub use torii_api_types::maintenance::StoreKeyList;
 use torii_auth::Action;
 use torii_resource::Revision;
@@ -149,7 +150,7 @@ async fn try_compact(request: &AuthenticatedRequest) -> Result<Response, Problem
     let actor = request.identity.to_string();
     request.api.store.compact(Revision(before), &actor).await?;
     let (oldest, newest) = request.api.store.retained_range();
-    let retained = serde_json::json!({"oldest": oldest, "newest": newest});
+    let retained = RetainedRevisions { oldest, newest };
     Ok(with_revision(
         json::response(StatusCode::OK, &retained),
         newest,

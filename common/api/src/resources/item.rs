@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use http::{StatusCode, header};
-use serde::Serialize;
+use torii_api_types::resources::WriteResponse;
 use torii_resource::{Descriptor, ResourceKey};
 use torii_store::Outcome;
 
@@ -14,13 +14,6 @@ use crate::server::http_errors::{self, RequestRejection};
 use crate::{
     authn::authz, resources::decode, resources::ownership, resources::probe_warning, server::json,
 };
-
-/// Response body of a successful write: `{}`, or its warnings (control-plane-api §5.2).
-#[derive(Serialize)]
-struct WriteResponse {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-}
 
 /// Creates or replaces a resource.
 pub(crate) async fn put(

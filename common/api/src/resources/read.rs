@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
-use serde::Serialize;
 use serde_json::Value;
+use torii_api_types::resources::ResourceList;
 use torii_resource::redact::RedactionMode;
 use torii_resource::{Descriptor, Resource, ResourceKey, Revision};
 use torii_store::{Error as StoreError, RevisionUnavailable, View};
@@ -113,13 +113,6 @@ pub(crate) async fn get(
         .headers_mut()
         .insert(header::ETAG, etag(resource.modified.revision));
     Ok(with_revision(response, view.revision()))
-}
-
-#[derive(Serialize)]
-struct ResourceList {
-    total: usize,
-    items: Vec<Value>,
-    next: Option<String>,
 }
 
 /// Lists the resources of a kind in one mesh or in all meshes.

@@ -4,29 +4,14 @@
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
-use serde::Serialize;
+pub use torii_api_types::problem::Parameter;
+use torii_api_types::problem::{ProblemCause, ProblemDocument};
 use torii_auth::rbac::PermissionDenied;
 use torii_resource::{ResourceKey, Violations};
 use torii_runtime::blocking_pool::Overloaded;
 use torii_store::{Error as StoreError, KeyRotationError};
 
 use crate::server::json;
-
-/// An invalid field of a request or of one of its documents.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Parameter {
-    /// Field path, such as `conf.listeners[0].port`. Empty if the error concerns the whole
-    /// document.
-    pub field: String,
-    /// The cause and how to fix it.
-    pub reason: String,
-    /// Zero-based index of the document in its batch.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub document: Option<usize>,
-    /// The document's resource, if known, such as `MeshGateway default/edge-gateway`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub resource: Option<String>,
-}
 
 /// An API error: the HTTP status and the contents of the error response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -242,44 +227,21 @@ impl From<PermissionDenied> for Problem {
     }
 }
 
-#[derive(Serialize)]
-struct StandardError<'a> {
-    r#type: &'static str,
-    status: u16,
-    title: &'a str,
-    detail: &'a str,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    invalid_parameters: &'a [Parameter],
-    details: &'a str,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    causes: Vec<Cause<'a>>,
-}
-
-/// An invalid field in the format that older clients read.
-#[derive(Serialize)]
-struct Cause<'a> {
-    field: &'a str,
-    message: &'a str,
-}
-
 impl Problem {
     /// Returns the response body (control-plane-api §2).
-    pub fn document(&self) -> impl Serialize {
-        StandardError {
-            r#type: "/std-errors",
+    pub fn document(&self) -> ProblemDocument {
+        let causes = self.parameters.iter().map(|parameter| ProblemCause {
+            field: parameter.field.clone(),
+            message: parameter.reason.clone(),
+        });
+        ProblemDocument {
+            r#type: "/std-errors".to_owned(),
             status: self.status.as_u16(),
-            title: &self.title,
-            detail: &self.detail,
-            invalid_parameters: &self.parameters,
-            details: &self.detail,
-            causes: self
-                .parameters
-                .iter()
-                .map(|parameter| Cause {
-                    field: &parameter.field,
-                    message: &parameter.reason,
-                })
-                .collect(),
+            title: self.title.clone(),
+            detail: self.detail.clone(),
+            invalid_parameters: self.parameters.clone(),
+            details: self.detail.clone(),
+            causes: causes.collect(),
         }
     }
 }

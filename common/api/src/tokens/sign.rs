@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use jiff::Timestamp;
+use torii_api_types::tokens::{DataplaneTokenRequest, UserTokenRequest, ZoneTokenRequest};
 use torii_auth::keys::FIRST_ZONE_SERIAL;
 use torii_auth::{
     Claims, DataplaneClaims, IssueError, SigningKey, TokenFamily, TokenKind, UserClaims,
@@ -19,11 +20,10 @@ use crate::resources::plan::require_mesh;
 use crate::resources::system_change::create_secret;
 use crate::server::problem::{Problem, title};
 use crate::tokens::token_records::{self, TokenRecord};
-use crate::tokens::{DataplaneRequest, UserRequest, ZoneRequest};
 
 pub(crate) async fn dataplane_token(
     request: &AuthenticatedRequest,
-    body: DataplaneRequest,
+    body: DataplaneTokenRequest,
     lifetime: Duration,
 ) -> Result<String, Problem> {
     let tags: BTreeMap<String, BTreeSet<String>> = body
@@ -60,7 +60,7 @@ pub(crate) async fn dataplane_token(
 
 pub(crate) async fn zone_token(
     request: &AuthenticatedRequest,
-    body: ZoneRequest,
+    body: ZoneTokenRequest,
     lifetime: Duration,
 ) -> Result<String, Problem> {
     let claims = ZoneClaims {
@@ -73,7 +73,7 @@ pub(crate) async fn zone_token(
 
 pub(crate) async fn user_token(
     request: &AuthenticatedRequest,
-    body: UserRequest,
+    body: UserTokenRequest,
     lifetime: Duration,
 ) -> Result<String, Problem> {
     let claims = UserClaims {
