@@ -11,7 +11,8 @@ use torii_resource::Revision;
 use torii_store::{
     Error, IdempotencyKey, KeyPrecondition, Member, OpenError, PeerTransport, Store, StoreEvent,
 };
-use torii_store_tests::{Cluster, copy_dir, eventually, key, put, put_if, write_with_retry};
+
+use crate::support::{Cluster, copy_dir, eventually, key, put, put_if, write_with_retry};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_accepts_writes_and_reads_its_own() {

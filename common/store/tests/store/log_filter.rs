@@ -15,7 +15,7 @@ use torii_store::{
 };
 use torii_telemetry::log::is_harmless;
 
-use torii_store_tests::{eventually, put, write_with_retry};
+use crate::support::{eventually, put, write_with_retry};
 
 /// Collects the openraft call sites whose errors the filter drops.
 #[derive(Clone, Default)]

@@ -4,3 +4,4 @@ mod cluster;
 mod log_filter;
 mod rotation;
 mod single;
+mod support;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 use torii_resource::Revision;
 use torii_store::{Error, KeyRotationError, Member, Store, StoreConfig};
-use torii_store_tests::{Cluster, eventually, put, write_with_retry};
+
+use crate::support::{Cluster, eventually, put, write_with_retry};
 
 /// Configures the fourth node to join later. It starts with the cluster's initial key.
 fn configure_joiner(config: &mut StoreConfig) {

@@ -7,7 +7,8 @@ use torii_resource::Revision;
 use torii_store::{
     Error, KeyPrecondition, KeyRotationError, OpenError, Outcome, Proposal, StoreEvent,
 };
-use torii_store_tests::{eventually, key, open_single, put, put_if};
+
+use crate::support::{eventually, key, open_single, put, put_if};
 
 #[tokio::test]
 async fn acknowledged_writes_survive_restart() {

@@ -1,11 +1,5 @@
 //! Runs several nodes in one process, each on its own runtime, connected over loopback without TLS.
-#![allow(
-    missing_docs,
-    missing_debug_implementations,
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "test helpers; each user needs only some of them"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -22,17 +16,17 @@ use torii_store::{
 };
 
 /// Time limit for a condition to become true.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub fn key(name: &str) -> ResourceKey {
+pub(crate) fn key(name: &str) -> ResourceKey {
     ResourceKey::new("MeshGateway", "default", name)
 }
 
-pub fn put(name: &str, spec: impl Into<Bytes>) -> Proposal {
+pub(crate) fn put(name: &str, spec: impl Into<Bytes>) -> Proposal {
     put_if(name, spec, KeyPrecondition::Any)
 }
 
-pub fn put_if(name: &str, spec: impl Into<Bytes>, expect: KeyPrecondition) -> Proposal {
+pub(crate) fn put_if(name: &str, spec: impl Into<Bytes>, expect: KeyPrecondition) -> Proposal {
     let change = Change {
         key: key(name),
         expect,
@@ -49,7 +43,7 @@ pub fn put_if(name: &str, spec: impl Into<Bytes>, expect: KeyPrecondition) -> Pr
 }
 
 /// Waits until `condition` returns a value. Panics after `WAIT_TIMEOUT`.
-pub async fn eventually<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>) -> T {
+pub(crate) async fn eventually<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(value) = condition().await {
@@ -67,7 +61,7 @@ pub async fn eventually<T>(what: &str, mut condition: impl AsyncFnMut() -> Optio
 ///
 /// On a busy host a leader can lose leadership between two heartbeats, which leaves the outcome
 /// unknown.
-pub async fn write_with_retry(store: &Store, proposal: Proposal) -> Committed {
+pub(crate) async fn write_with_retry(store: &Store, proposal: Proposal) -> Committed {
     eventually("a write", async || {
         match store.propose(proposal.clone()).await {
             Ok(committed) => Some(committed),
@@ -79,21 +73,21 @@ pub async fn write_with_retry(store: &Store, proposal: Proposal) -> Committed {
 }
 
 /// A running node: its store and the runtime of all its tasks.
-pub struct RunningNode {
-    pub store: Store,
+pub(crate) struct RunningNode {
+    pub(crate) store: Store,
     runtime: Runtime,
 }
 
-pub struct Cluster {
-    pub members: Vec<Member>,
-    pub nodes: Vec<Option<RunningNode>>,
+pub(crate) struct Cluster {
+    pub(crate) members: Vec<Member>,
+    pub(crate) nodes: Vec<Option<RunningNode>>,
     dir: tempfile::TempDir,
     adjust: fn(&mut StoreConfig),
 }
 
 impl Cluster {
     /// Starts `count` nodes. `adjust` modifies the configuration of each.
-    pub async fn start(count: usize, adjust: fn(&mut StoreConfig)) -> Self {
+    pub(crate) async fn start(count: usize, adjust: fn(&mut StoreConfig)) -> Self {
         let members = free_members(1, count);
         let mut cluster = Self {
             members,
@@ -108,7 +102,7 @@ impl Cluster {
     }
 
     /// Starts one more node, which is not a member of the cluster yet.
-    pub async fn start_extra_node(&mut self) -> Member {
+    pub(crate) async fn start_extra_node(&mut self) -> Member {
         let next = self.members.len();
         self.members.extend(free_members(next + 1, 1));
         self.nodes.push(None);
@@ -116,7 +110,7 @@ impl Cluster {
         self.members[next].clone()
     }
 
-    pub fn config(&self, node: usize) -> StoreConfig {
+    pub(crate) fn config(&self, node: usize) -> StoreConfig {
         let member = &self.members[node];
         let mut config = StoreConfig::replicated(
             member,
@@ -128,12 +122,12 @@ impl Cluster {
         config
     }
 
-    pub fn data_dir(&self, node: usize) -> std::path::PathBuf {
+    pub(crate) fn data_dir(&self, node: usize) -> std::path::PathBuf {
         self.config(node).data_dir
     }
 
     /// Starts a node from its data directory.
-    pub async fn start_node(&mut self, node: usize) {
+    pub(crate) async fn start_node(&mut self, node: usize) {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -158,11 +152,11 @@ impl Cluster {
         self.nodes[node] = Some(RunningNode { store, runtime });
     }
 
-    pub fn store(&self, node: usize) -> Store {
+    pub(crate) fn store(&self, node: usize) -> Store {
         self.nodes[node].as_ref().unwrap().store.clone()
     }
 
-    pub fn stores(&self) -> Vec<Store> {
+    pub(crate) fn stores(&self) -> Vec<Store> {
         self.nodes
             .iter()
             .flatten()
@@ -171,20 +165,20 @@ impl Cluster {
     }
 
     /// Stops a node abruptly, without shutting down its store.
-    pub fn crash(&mut self, node: usize) {
+    pub(crate) fn crash(&mut self, node: usize) {
         let running = self.nodes[node].take().unwrap();
         running.runtime.shutdown_background();
     }
 
     /// Shuts a node down gracefully.
-    pub async fn stop(&mut self, node: usize) {
+    pub(crate) async fn stop(&mut self, node: usize) {
         let running = self.nodes[node].take().unwrap();
         running.store.shutdown().await;
         running.runtime.shutdown_background();
     }
 
     /// Waits until all running nodes agree on a running leader, and returns it.
-    pub async fn leader(&self) -> usize {
+    pub(crate) async fn leader(&self) -> usize {
         eventually("a leader", async || {
             let running: Vec<usize> = (0..self.nodes.len())
                 .filter(|&node| self.nodes[node].is_some())
@@ -203,7 +197,7 @@ impl Cluster {
     }
 
     /// Returns a running node that is not the leader.
-    pub async fn follower(&self) -> usize {
+    pub(crate) async fn follower(&self) -> usize {
         let leader = self.leader().await;
         (0..self.nodes.len())
             .find(|&node| node != leader && self.nodes[node].is_some())
@@ -220,7 +214,7 @@ impl Drop for Cluster {
 }
 
 /// Opens a store, retrying while a stopping store still holds the directory lock.
-pub async fn open_when_free(config: StoreConfig) -> Store {
+pub(crate) async fn open_when_free(config: StoreConfig) -> Store {
     let start = Instant::now();
     loop {
         match Store::open(config.clone(), Some(PeerTransport::plaintext())).await {
@@ -233,7 +227,7 @@ pub async fn open_when_free(config: StoreConfig) -> Store {
     }
 }
 
-pub async fn open_single(
+pub(crate) async fn open_single(
     dir: &Path,
     adjust: impl FnOnce(&mut StoreConfig),
 ) -> Result<Store, OpenError> {
@@ -243,7 +237,7 @@ pub async fn open_single(
 }
 
 /// Copies a directory recursively.
-pub fn copy_dir(from: &Path, to: &Path) {
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();

@@ -5,10 +5,14 @@
     reason = "a benchmark should panic if it cannot run"
 )]
 
+#[expect(dead_code, reason = "only the tests use some of the helpers")]
+mod support;
+
 use std::time::{Duration, Instant};
 
 use torii_store::Store;
-use torii_store_tests::{Cluster, open_single, put};
+
+use crate::support::{Cluster, open_single, put};
 
 const WRITES: usize = 500;
 
