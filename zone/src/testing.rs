@@ -37,10 +37,12 @@ use crate::reconcilers::deregistration::DeregistrationReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::replica;
 
-/// Signing key shared by all tests, because generating one is slow.
-static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+/// The signing key that the zone trusts.
+static KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::RSA_KEY).unwrap());
 /// A signing key that the zone does not trust.
-static UNTRUSTED_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+static UNTRUSTED_KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::OTHER_RSA_KEY).unwrap());
 
 const HOUR: Duration = Duration::from_secs(3600);
 

@@ -1,9 +1,8 @@
 //! Client compatibility: browsers, mail clients, libraries and load balancers work through a real
 //! gateway.
 //!
-//! [`cases::CASES`] lists each client, its action and the expected output. All cases share one
-//! deployment. A client that is not installed is skipped with a notice. `make test-clients`
-//! installs the clients that it can and also runs the slow cases.
+//! [`cases::CASES`] lists each client, its action and the expected output. Each common client has its
+//! own test. `make test-clients` installs all clients and also runs the slow cases.
 
 mod browser;
 mod cases;
@@ -20,37 +19,56 @@ use client::Client;
 use fixture::ClientFixture;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_work_through_gateway() {
-    run_cases(&[], is_long()).await;
+#[ignore = "needs Envoy, curl, openssl"]
+async fn curl_works_through_gateway() {
+    run_client(Client::Curl).await;
 }
 
-/// Runs only in `make test-clients`. The `scoped_routes` module has the quick equivalent.
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_work_through_gateway_with_scoped_routes() {
-    if is_long() {
-        run_cases(&["--scoped-routes"], false).await;
-    }
+#[ignore = "needs Envoy, curl, nginx, openssl"]
+async fn nginx_works_through_gateway() {
+    run_client(Client::Nginx).await;
 }
 
-fn is_long() -> bool {
-    std::env::var("TORII_CLIENTS").is_ok_and(|mode| mode == "long")
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, python3, openssl"]
+async fn python_works_through_gateway() {
+    run_client(Client::Python).await;
 }
 
-async fn run_cases(zone_arguments: &[&str], long: bool) {
-    let Some(fixture) = ClientFixture::start(zone_arguments).await else {
-        return;
-    };
-    let cases = CASES.iter().chain(SLOW_CASES.iter().filter(|_| long));
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, chromium, openssl"]
+async fn chromium_works_through_gateway() {
+    run_client(Client::Browser).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "run by `make test-clients`"]
+async fn all_clients_work_through_gateway() {
+    run_cases(&[], CASES.iter().chain(SLOW_CASES).collect()).await;
+}
+
+/// The `scoped_routes` module has the quick equivalent.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "run by `make test-clients`"]
+async fn all_clients_work_through_gateway_with_scoped_routes() {
+    run_cases(&["--scoped-routes"], CASES.iter().collect()).await;
+}
+
+async fn run_client(client: Client) {
+    let cases = CASES.iter().filter(|case| case.client == client);
+    run_cases(&[], cases.collect()).await;
+}
+
+async fn run_cases(zone_arguments: &[&str], cases: Vec<&Case>) {
+    assert!(!cases.is_empty());
+    let fixture = ClientFixture::start(zone_arguments).await;
     let mut by_client: BTreeMap<Client, Vec<&Case>> = BTreeMap::new();
     for case in cases {
         by_client.entry(case.client).or_default().push(case);
     }
     let mut failures = Vec::new();
     for (client, cases) in by_client {
-        if let Err(reason) = client.check_installed().await {
-            torii_testing::skip(client.name(), reason);
-            continue;
-        }
         let started = Instant::now();
         let outputs = client.run(&fixture, &cases).await;
         for (case, output) in cases.iter().zip(outputs) {

@@ -158,8 +158,9 @@ impl MultiZoneFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let mut fixture = MultiZoneFixture {
         playground: Playground::start(options.nodes(1).zones(&ZONES))
             .await

@@ -32,10 +32,9 @@ async fn lock_default_addresses() -> TcpListener {
 
 /// These all use the same addresses, so they run in sequence, each with an empty home directory.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
 async fn readme_tutorials_and_help_work_as_printed() {
-    let Some(envoy) = torii_testing::envoy() else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     let _lock = lock_default_addresses().await;
     for page in TUTORIALS {
         let mut runner = ExampleRunner::without_deployment(&envoy);

@@ -66,8 +66,9 @@ async fn run_client(url: String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn gateway_shutdown_interrupts_no_requests() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let mut options = options.nodes(1).zones(&[ZONE]);
     options.apps = false;
     let playground = Playground::start(options).await.unwrap();
@@ -152,8 +153,9 @@ async fn gateway_shutdown_interrupts_no_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&[ZONE]))
         .await
         .unwrap();

@@ -67,8 +67,9 @@ pub(crate) async fn wait_for_output(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn killed_endpoint_is_reported_until_it_recovers() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -177,8 +178,9 @@ async fn wait_for_status(
 /// Envoy's load reports include neither failed TCP connections nor endpoints excluded by health
 /// checks.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -217,8 +219,9 @@ async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
 /// Envoy discards what a new cluster counted before its first load report, including the successful
 /// connection.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn late_starting_endpoint_is_healthy_after_successful_connection() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

@@ -23,17 +23,16 @@ use torii_local::Playground;
 
 use crate::{with_envoy, without_envoy};
 
-/// Starts a deployment with one zone, `east`, and the services that most examples use. Returns
-/// `None` if Envoy is not installed.
-async fn start_playground() -> Option<(Playground, ExampleRunner)> {
-    let options = with_envoy()?;
+/// Starts a deployment with one zone, `east`, and the services that most examples use.
+async fn start_playground() -> (Playground, ExampleRunner) {
+    let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let mut runner = ExampleRunner::new(&playground, &envoy);
     runner.run_example("services").await;
-    Some((playground, runner))
+    (playground, runner)
 }
 
 pub(crate) async fn stop_playground(playground: Playground, runner: ExampleRunner) {
@@ -42,6 +41,7 @@ pub(crate) async fn stop_playground(playground: Playground, runner: ExampleRunne
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs curl"]
 async fn rest_api_docs_examples_match_output() {
     let playground = Playground::start(without_envoy().nodes(1).zones(&[])).await;
     let playground = playground.unwrap();

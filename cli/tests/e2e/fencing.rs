@@ -6,8 +6,9 @@ use torii_local::{Playground, gateway, route, route_with_header, wait_until};
 use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn zone_fences_empty_global_until_accepted() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

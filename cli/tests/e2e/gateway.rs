@@ -33,8 +33,9 @@ conf:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn route_is_served_updated_and_deleted() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -84,8 +85,9 @@ async fn route_is_served_updated_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn unknown_service_returns_503_and_is_reported_in_status() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -141,8 +143,9 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn envoy_nack_is_reported_and_other_updates_still_apply() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

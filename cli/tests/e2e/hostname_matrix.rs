@@ -12,7 +12,6 @@ use torii_local::{Playground, Server, wait_until};
 use crate::reconnect::wait_for_reconnect;
 use crate::transparent_proxy::{
     ChildGuard, curl, rerun_in_namespace, run_command, start_fake_resolver, start_proxy,
-    supports_namespaces,
 };
 use crate::{DEADLINE, binary, hostnames, with_envoy};
 
@@ -74,6 +73,7 @@ const CROSS_MESH_HOSTNAMES: [(&str, &str); 2] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, curl"]
 async fn all_client_types_reach_all_hostname_types() {
     const TEST_NAME: &str = "hostname_matrix::all_client_types_reach_all_hostname_types";
     const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
@@ -81,9 +81,7 @@ async fn all_client_types_reach_all_hostname_types() {
         run_matrix().await;
         return;
     }
-    let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
@@ -103,7 +101,7 @@ async fn start_remote_proxy(
 /// The test body. Runs inside the network namespace.
 async fn run_matrix() {
     start_fake_resolver();
-    let options = with_envoy().unwrap().nodes(1).zones(&ZONES);
+    let options = with_envoy().nodes(1).zones(&ZONES);
     let playground = Playground::start(options.without_gateways()).await.unwrap();
     let west = playground.layout().zone_address(1).to_string();
     let other = hostnames::OTHER_MESH.replace("APP", &west);

@@ -58,32 +58,20 @@ conf:
       backends: [{destination: {kuma.io/service: app}}]
 ";
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables"]
 async fn applications_reach_services_by_hostname() {
-    if with_envoy().is_none() {
+    const TEST_NAME: &str = "hostnames::applications_reach_services_by_hostname";
+    const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
+    if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
+        run_in_namespace().await;
         return;
     }
-    let in_namespace = |script: &str| {
-        let mut command = Command::new("unshare");
-        command.args(["--net", "sh", "-c", &format!("{NETWORK_SETUP}{script}")]);
-        command
-    };
-    match in_namespace("").output().await {
-        Ok(output) if output.status.success() => {}
-        Ok(output) => {
-            let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            return torii_testing::skip(
-                "nftables",
-                format!("failed to set up a network namespace: {reason}"),
-            );
-        }
-        Err(error) => return torii_testing::skip("nftables", format!("unshare: {error}")),
-    }
-    let command =
-        in_namespace("exec \"$0\" hostnames::run_in_namespace --exact --ignored --nocapture");
-    let mut command = command;
-    let output = command.arg(std::env::current_exe().unwrap()).output().await;
-    let output = output.unwrap();
+    let script = format!("{NETWORK_SETUP}exec \"$0\" {TEST_NAME} --exact --ignored --nocapture");
+    let mut command = Command::new("unshare");
+    command.args(["--net", "sh", "-c", &script]);
+    command.arg(std::env::current_exe().unwrap());
+    let output = command.env(IN_NAMESPACE_ENV, "1").output().await.unwrap();
     let text = [output.stdout, output.stderr].concat();
     let text = String::from_utf8_lossy(&text);
     assert!(
@@ -214,10 +202,8 @@ async fn check_hostname_resolves_only_after_listener_is_ready(
     assert_eq!(response.map(|response| response.status.as_u16()), Ok(503));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "run by `applications_reach_services_by_hostname` in a network namespace"]
 async fn run_in_namespace() {
-    let options = with_envoy().unwrap();
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&[ZONE, "west"]))
         .await
         .unwrap();

@@ -9,8 +9,9 @@ const PROXY: &str = "default/gateway-east";
 const INSPECT: [&str; 6] = ["inspect", "proxy", PROXY, "--config", "-o", "json"];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn inspected_config_matches_offline_translation() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -53,8 +54,9 @@ async fn inspected_config_matches_offline_translation() {
 /// The client does not need to know the proxy's zone, or which global node that zone is connected
 /// to.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn global_forwards_queries_to_proxy_zone() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(3).zones(&["east", "west"]))
         .await
         .unwrap();
@@ -133,8 +135,9 @@ fn remove_rate_limit_filters(config: &mut Value) {
 const SECRET: &str = include_str!("../translate/cases/common/secrets.yaml");
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn inspect_masks_private_keys() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

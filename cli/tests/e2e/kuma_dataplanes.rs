@@ -155,6 +155,7 @@ async fn wait_for_dataplanes(global: &HttpsClient, names: &[&str]) -> Vec<Value>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
     const NAMES: [&str; 3] = [
         "blue-east-f42w88449x44z8v9",
@@ -162,12 +163,8 @@ async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
         "gw-east-72c7xz24x47zvwf4",
     ];
     const CHANGED: &str = "kds-dp-vb8f9wc482f72468";
-    let (Some(recording), Some(restart)) = (
-        load_recording("kds/reconnect-and-changes.jsonl"),
-        load_recording("kds/zone-restart.jsonl"),
-    ) else {
-        return;
-    };
+    let recording = load_recording("kds/reconnect-and-changes.jsonl");
+    let restart = load_recording("kds/zone-restart.jsonl");
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
     let playground = Playground::start(options).await.unwrap();

@@ -63,10 +63,9 @@ fn check_all_acknowledged(state: &State, except: &[&str]) -> Result<(), String> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn zone_syncs_resources_and_changes_from_kuma_global() {
-    let Some(recording) = load_recording(RECORDING) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
     let (playground, global, zone) = start(&recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
@@ -174,10 +173,9 @@ fn assert_kuma_compatible(state: &State, recording: &[Value]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn deleting_all_gateways_from_kuma_global_requires_approval() {
-    let Some(recording) = load_recording(RECORDING) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
     let (playground, global, zone) = start(&recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     global.clear_resources("MeshGateway");
@@ -231,10 +229,9 @@ async fn deleting_all_gateways_from_kuma_global_requires_approval() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn zone_reconnects_after_any_kuma_stream_close_status() {
-    let Some(recording) = load_recording(RECORDING) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
     let (playground, global, zone) = start(&recording).await;
     // Kuma also closes streams with OK, for example on shutdown. Old versions do not implement the
     // service.
@@ -290,6 +287,7 @@ fn recorded_dataplanes(recording: &[Value]) -> BTreeMap<String, (Resource, KumaR
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn zone_sends_dataplanes_with_kuma_names_and_labels() {
     const BLUE: &str = "
 type: Dataplane
@@ -303,9 +301,7 @@ networking:
         kuma.io/service: blue
         kuma.io/protocol: http
 ";
-    let Some(recording) = load_recording(RECORDING) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
     let (playground, global, zone) = start(&recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.torii(&["apply", "-f", "-"], BLUE).await;

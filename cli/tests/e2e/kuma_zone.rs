@@ -28,12 +28,10 @@ use crate::{DEADLINE, without_envoy};
 const ZONE: &str = "east";
 const WRAPPER_TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
-/// Returns the recorded subscriptions, or `None` if the recordings are not available.
-fn subscriptions() -> Option<Vec<DeltaDiscoveryRequest>> {
-    let shared = torii_testing::shared()?;
-    Some(read_subscriptions(
-        &shared.join("recordings/kds/first-join.jsonl"),
-    ))
+/// Returns the recorded subscriptions.
+fn subscriptions() -> Vec<DeltaDiscoveryRequest> {
+    let shared = torii_testing::shared();
+    read_subscriptions(&shared.join("recordings/kds/first-join.jsonl"))
 }
 
 fn read_subscriptions(file: &Path) -> Vec<DeltaDiscoveryRequest> {
@@ -191,10 +189,9 @@ spec:
 /// An empty response would delete them and could allow denied traffic. Torii therefore responds for
 /// an opaque kind only after it has stored a resource of that kind, and never for unknown kinds.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
-    let Some(subscriptions) = subscriptions() else {
-        return;
-    };
+    let subscriptions = subscriptions();
     assert_eq!(subscriptions.len(), 43);
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];

@@ -105,12 +105,11 @@ fn assert_same_keys(recorded: &Value, actual: &Value, context: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn kumactl_gets_same_statuses_and_fields_as_from_kuma() {
     let mut commands = Vec::new();
     for file in ["config", "apply", "get", "delete", "generate"] {
-        let Some(recorded) = load_recording(&format!("kumactl/{file}.jsonl")) else {
-            return;
-        };
+        let recorded = load_recording(&format!("kumactl/{file}.jsonl"));
         commands.extend(recorded.into_iter().map(|command| (file, command)));
     }
     let (playground, client) = start_global().await;
@@ -172,10 +171,9 @@ async fn seed(client: &HttpsClient, exchange: &Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn kumactl_handshake_identifies_product_as_kuma() {
-    let Some(commands) = load_recording("kumactl/config.jsonl") else {
-        return;
-    };
+    let commands = load_recording("kumactl/config.jsonl");
     let (playground, client) = start_global().await;
     let exchange = commands
         .iter()
@@ -216,10 +214,9 @@ fn decode_token(token: &str) -> (Value, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn tokens_for_kumactl_have_same_claims_as_kuma_tokens() {
-    let Some(commands) = load_recording("kumactl/generate.jsonl") else {
-        return;
-    };
+    let commands = load_recording("kumactl/generate.jsonl");
     let (playground, client) = start_global().await;
     let mut issued = 0;
     for command in &commands {

@@ -292,8 +292,9 @@ fn certificate() -> (String, CertificateDer<'static>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn config_changes_under_load_fail_no_requests() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let seconds = std::env::var("TORII_LOAD_SECONDS").ok();
     let seconds: usize = seconds.and_then(|text| text.parse().ok()).unwrap_or(8);
     let playground = Playground::start(options.nodes(1).zones(&["east"]))

@@ -1,8 +1,6 @@
 //! End-to-end tests with real processes: the `torii` binary, Envoy and real connections.
 //!
-//! Each test starts its own deployment on a dedicated range of loopback addresses. Tests that need
-//! Envoy print a notice and skip if it is not installed. Set `TORII_REQUIRE=envoy` to make them
-//! fail instead.
+//! Each test starts its own deployment on a dedicated range of loopback addresses.
 
 #![expect(
     clippy::unwrap_used,
@@ -39,7 +37,6 @@ mod maintenance;
 mod members;
 mod metrics;
 mod name_conflicts;
-mod package;
 mod peers;
 mod policies;
 mod reconnect;

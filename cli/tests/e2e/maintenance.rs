@@ -33,8 +33,9 @@ async fn apply_change(playground: &Playground, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.zones(&["east"])).await.unwrap();
     const SECRET: &str = "dmVyeS1wcml2YXRlLXRleHQ=";
     let secret = format!("type: Secret\nmesh: default\nname: hidden\ndata: {SECRET}\n");

@@ -35,8 +35,9 @@ async fn wait_for_status_line(playground: &Playground, fragments: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await

@@ -23,10 +23,9 @@ mod traffic_trace;
 use fixture::PolicyFixture;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn request_policies_take_effect() {
-    let Some(fixture) = PolicyFixture::start(&["east"]).await else {
-        return;
-    };
+    let fixture = PolicyFixture::start(&["east"]).await;
     retry::http_retries_follow_policy(&fixture).await;
     retry::grpc_retries_use_grpc_status(&fixture).await;
     retry::tcp_connect_is_retried(&fixture).await;
@@ -38,10 +37,9 @@ async fn request_policies_take_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn config_changes_do_not_disrupt_unrelated_traffic() {
-    let Some(fixture) = PolicyFixture::start(&["east"]).await else {
-        return;
-    };
+    let fixture = PolicyFixture::start(&["east"]).await;
     hitless_update::rate_limit_counter_survives_unrelated_changes(&fixture).await;
     hitless_update::tcp_connection_survives_route_change(&fixture).await;
     hitless_update::rate_limit_applies_to_wildcard_hosts_with_scoped_routes(&fixture).await;
@@ -49,10 +47,9 @@ async fn config_changes_do_not_disrupt_unrelated_traffic() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn gateway_defaults_apply_without_policies() {
-    let Some(fixture) = PolicyFixture::start(&["east"]).await else {
-        return;
-    };
+    let fixture = PolicyFixture::start(&["east"]).await;
     defaults::only_safe_requests_are_retried_after_sending(&fixture).await;
     defaults::per_try_timeout_retries_only_safe_requests_by_default(&fixture).await;
     defaults::long_running_requests_do_not_block_new_ones(&fixture).await;
@@ -63,10 +60,9 @@ async fn gateway_defaults_apply_without_policies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn endpoint_policies_take_effect() {
-    let Some(fixture) = PolicyFixture::start(&["east"]).await else {
-        return;
-    };
+    let fixture = PolicyFixture::start(&["east"]).await;
     circuit_breaker::excess_requests_are_rejected(&fixture).await;
     circuit_breaker::failing_endpoint_is_ejected(&fixture).await;
     health_check::unhealthy_endpoint_gets_no_requests(&fixture).await;
@@ -77,10 +73,9 @@ async fn endpoint_policies_take_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn gateway_wide_policies_take_effect() {
-    let Some(fixture) = PolicyFixture::start(&["east"]).await else {
-        return;
-    };
+    let fixture = PolicyFixture::start(&["east"]).await;
     hitless_update::policy_changes_do_not_modify_listeners(&fixture).await;
     ineffective::ineffective_policies_are_reported_in_status(&fixture).await;
     traffic_trace::spans_reach_selected_collector(&fixture).await;
@@ -92,10 +87,9 @@ async fn gateway_wide_policies_take_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn policy_matching_is_consistent_across_zones() {
-    let Some(fixture) = PolicyFixture::start(&["east", "west"]).await else {
-        return;
-    };
+    let fixture = PolicyFixture::start(&["east", "west"]).await;
     matching::prepare(&fixture).await;
     matching::policy_is_selected_per_listener(&fixture).await;
     matching::most_specific_policy_applies(&fixture).await;

@@ -1,20 +1,18 @@
-//! Reads recordings of real Kuma processes, if they are available on this host.
+//! Reads recordings of real Kuma processes.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message;
 use serde_json::Value;
 
-/// Parses a JSON Lines recording. Returns `None` if the recordings are not available.
-pub(crate) fn load_recording(file: &str) -> Option<Vec<Value>> {
-    let path = torii_testing::shared()?.join("recordings").join(file);
+/// Parses a JSON Lines recording.
+pub(crate) fn load_recording(file: &str) -> Vec<Value> {
+    let path = torii_testing::shared().join("recordings").join(file);
     let text = std::fs::read_to_string(&path).unwrap();
     let lines = text.lines();
-    Some(
-        lines
-            .map(|line| serde_json::from_str(line).unwrap())
-            .collect(),
-    )
+    lines
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 /// Returns a string field, or an empty string if it is absent.

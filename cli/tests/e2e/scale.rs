@@ -64,8 +64,9 @@ async fn wait_until_served(playground: &Playground) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn gateway_serves_500_listeners_and_5000_routes_after_cold_start() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

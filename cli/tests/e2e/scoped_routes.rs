@@ -106,10 +106,9 @@ impl BackgroundClient {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn scoped_routes_are_added_updated_and_removed() {
-    let Some(mut options) = with_envoy() else {
-        return;
-    };
+    let mut options = with_envoy();
     options.zone_arguments = vec!["--scoped-routes".to_owned()];
     let playground = Arc::new(
         Playground::start(options.nodes(1).zones(&["east"]))

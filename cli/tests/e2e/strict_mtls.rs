@@ -6,9 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use torii_local::{Playground, wait_until};
 
-use crate::transparent_proxy::{
-    ChildGuard, curl, rerun_in_namespace, run_command, start_proxy, supports_namespaces,
-};
+use crate::transparent_proxy::{ChildGuard, curl, rerun_in_namespace, run_command, start_proxy};
 use crate::{DEADLINE, binary, with_envoy};
 
 const MESH: &str = "{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin, mode: MODE}]}}";
@@ -18,6 +16,7 @@ const DATAPLANE: &str = "\
   inbound: [{port: 9000, tags: {kuma.io/service: vault, kuma.io/protocol: http}}]}}";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, curl"]
 async fn strict_mtls_rejects_client_without_certificate() {
     const TEST_NAME: &str = "strict_mtls::strict_mtls_rejects_client_without_certificate";
     const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
@@ -25,9 +24,7 @@ async fn strict_mtls_rejects_client_without_certificate() {
         run_in_namespace().await;
         return;
     }
-    let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
@@ -89,7 +86,7 @@ fn run_or_panic(command: &mut Command) {
 /// The test body. Runs inside the network namespace.
 async fn run_in_namespace() {
     let neighbor = Neighbor::start();
-    let options = with_envoy().unwrap().nodes(1).zones(&["east"]);
+    let options = with_envoy().nodes(1).zones(&["east"]);
     let playground = Playground::start(options.without_gateways()).await.unwrap();
     playground
         .apply(&MESH.replace("MODE", "STRICT"))

@@ -52,8 +52,9 @@ async fn send_forged_request(gateway: SocketAddr) -> Result<String, String> {
 
 /// With Kuma's configuration, this header never reaches the service (gateway-xds §3.1).
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

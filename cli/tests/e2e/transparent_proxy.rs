@@ -34,6 +34,8 @@ nft list ruleset
 /// Returns a command that runs a shell script in new network, mount and PID namespaces. `$TORII` is
 /// the binary under test.
 pub(crate) fn in_namespace(script: &str) -> Command {
+    torii_testing::assert_declared("root");
+    torii_testing::assert_declared("nftables");
     let mut command = Command::new("unshare");
     command.args([
         "--net",
@@ -62,26 +64,9 @@ pub(crate) fn run_command(mut command: Command) -> Result<String, String> {
     }
 }
 
-/// Returns whether namespaces with nftables can be created. If not, reports the test as skipped.
-pub(crate) fn supports_namespaces() -> bool {
-    let result = run_command(in_namespace(""));
-    if let Err(reason) = &result {
-        torii_testing::skip(
-            "nftables",
-            format!(
-                "failed to set up a network namespace with nftables: {}",
-                reason.trim()
-            ),
-        );
-    }
-    result.is_ok()
-}
-
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn install_and_uninstall_are_atomic_and_idempotent() {
-    if !supports_namespaces() {
-        return;
-    }
     let output = run_command(in_namespace(
         r#"
 install="$TORII install transparent-proxy"
@@ -133,6 +118,7 @@ $install --user daemon
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, IPv6, curl"]
 async fn unmodified_application_resolves_mesh_and_external_hostnames() {
     const TEST_NAME: &str =
         "transparent_proxy::unmodified_application_resolves_mesh_and_external_hostnames";
@@ -141,9 +127,7 @@ async fn unmodified_application_resolves_mesh_and_external_hostnames() {
         run_in_namespace().await;
         return;
     }
-    let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
@@ -154,7 +138,7 @@ pub(crate) fn rerun_in_namespace(test: &str, marker: &str, envoy: &Path) {
     let resolv_conf = dir.path().join("resolv.conf");
     std::fs::write(&resolv_conf, format!("nameserver {RESOLVER_ADDRESS}\n")).unwrap();
     let mut command = in_namespace(
-        "mount --bind \"$RESOLV_CONF\" /etc/resolv.conf\nexec \"$TEST\" \"$@\" --exact --nocapture",
+        "mount --bind \"$RESOLV_CONF\" /etc/resolv.conf\nexec \"$TEST\" \"$@\" --exact --ignored --nocapture",
     );
     command.args(["sh", test]);
     command.env("TEST", std::env::current_exe().unwrap());

@@ -6,7 +6,6 @@ use torii_local::{Playground, Server, wait_until};
 
 use crate::transparent_proxy::{
     curl, curl_with, rerun_in_namespace, resolve_v4, resolve_v6, run_command, start_proxy,
-    supports_namespaces,
 };
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -21,6 +20,7 @@ const IPV6_SETUP: &str =
     "ip address add fd77::1/64 dev eth0 nodad && ip route add default via fd77::2 dev eth0";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, IPv6, curl"]
 async fn vips_move_to_configured_cidr() {
     const TEST_NAME: &str = "vip_cidr::vips_move_to_configured_cidr";
     const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
@@ -28,9 +28,7 @@ async fn vips_move_to_configured_cidr() {
         run_in_namespace().await;
         return;
     }
-    let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
 }
 
@@ -89,7 +87,7 @@ async fn check_ipv6(control_plane: &Server) {
 /// The test body. Runs inside the network namespace.
 async fn run_in_namespace() {
     shell(IPV6_SETUP);
-    let options = with_envoy().unwrap();
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&[ZONE]))
         .await
         .unwrap();

@@ -36,8 +36,9 @@ async fn apply_change(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
@@ -79,8 +80,9 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn gracefully_stopped_gateway_is_not_expected() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
@@ -95,8 +97,9 @@ async fn gracefully_stopped_gateway_is_not_expected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn hung_envoy_fails_wait_until_it_resumes() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -113,8 +116,9 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
 
 /// Regression test: an Envoy crash was treated as a graceful stop, so the gateway was not reported.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn crashed_envoy_is_reported_as_disconnected() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -143,8 +147,9 @@ async fn crashed_envoy_is_reported_as_disconnected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn unserved_listener_fails_every_wait() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -179,8 +184,9 @@ async fn unserved_listener_fails_every_wait() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn shadowed_mesh_gateway_is_reported() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -203,8 +209,9 @@ async fn shadowed_mesh_gateway_is_reported() {
 
 /// Both Envoys bind the port, and the kernel distributes connections between them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn port_conflict_is_reported_while_both_gateways_run() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -255,8 +262,9 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn listener_binds_without_new_change_once_port_is_free() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -284,8 +292,9 @@ async fn listener_binds_without_new_change_once_port_is_free() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn zone_reports_its_gateways_while_global_is_down() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

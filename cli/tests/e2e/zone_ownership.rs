@@ -149,6 +149,7 @@ async fn zone_keeps_its_secrets_after_store_loss() {
 /// Regression test: a standby had only the CA and keys, so it could serve nothing until it reached
 /// the global control plane.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs curl"]
 async fn zone_without_store_or_global_starts_from_standby_snapshot() {
     const GATEWAY: &str = "type: MeshGateway
 mesh: default

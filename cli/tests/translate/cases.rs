@@ -119,8 +119,9 @@ fn cases_match_snapshots() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn cases_are_accepted_by_envoy() {
-    let Some(envoy) = envoy::found() else { return };
+    let envoy = envoy::found();
     for case in cases() {
         let arguments = case.arguments();
         let arguments = [&as_strs(&arguments)[..], &["--show-secrets", "-o", "json"]].concat();

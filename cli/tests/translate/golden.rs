@@ -39,10 +39,9 @@ fn services(clusters: &Value) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn golden_inputs_produce_expected_listeners_and_clusters() {
-    let Some(shared) = torii_testing::shared() else {
-        return;
-    };
+    let shared = torii_testing::shared();
     let mut checked = 0;
     for case in cases(&shared.join("golden")) {
         let name = case.file_name().unwrap();

@@ -9,21 +9,19 @@ use std::process::Command;
 pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// Mounts the file system next to `data` and copies `data` into it. Returns `None` if mounting
-    /// fails.
-    pub(crate) fn from_dir(data: &Path) -> Option<Self> {
+    /// Mounts the file system next to `data` and copies `data` into it.
+    pub(crate) fn from_dir(data: &Path) -> Self {
+        torii_testing::assert_declared("root");
         let mount_point = data.with_extension("small");
         fs::create_dir_all(&mount_point).unwrap();
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=160m,mode=700", "torii-faults"])
             .arg(&mount_point)
-            .output();
-        if !mounted.is_ok_and(|output| output.status.success()) {
-            return None;
-        }
+            .status();
+        assert!(mounted.unwrap().success(), "failed to mount a tmpfs");
         let disk = Self(mount_point);
         copy(data, disk.path());
-        Some(disk)
+        disk
     }
 
     pub(crate) fn path(&self) -> &Path {

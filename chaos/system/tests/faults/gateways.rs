@@ -20,19 +20,18 @@ use nemesis::{FAULTS, Fault, Nemesis};
 ///
 /// A route update waits for its clusters to warm up in Envoy, but only until the warming timeout.
 /// If a link stalls for longer, the route is sent anyway and Envoy may briefly return 503.
-fn options_with_long_warming() -> Option<PlaygroundOptions> {
-    let mut options = with_envoy()?;
+fn options_with_long_warming() -> PlaygroundOptions {
+    let mut options = with_envoy();
     let seconds = DEADLINE.as_secs().to_string();
     let warming_timeout = ["--warming-timeout".to_owned(), seconds];
     options.zone_arguments.extend(warming_timeout);
-    Some(options)
+    options
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn envoys_converge_to_latest_state_without_reverting() {
-    let Some(options) = options_with_long_warming() else {
-        return;
-    };
+    let options = options_with_long_warming();
     let mut run = Run::begin().await;
     let playground = Playground::start(options).await.unwrap();
     let links = Links::install(&playground, "").await;
@@ -59,10 +58,9 @@ async fn envoys_converge_to_latest_state_without_reverting() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn checker_detects_zone_served_from_lagging_replica() {
-    let Some(options) = options_with_long_warming() else {
-        return;
-    };
+    let options = options_with_long_warming();
     let mut run = Run::begin().await;
     let playground = Playground::start(options.zones(&["east"])).await.unwrap();
     let bug = format!("{LAGGING_REPLICA}=return");

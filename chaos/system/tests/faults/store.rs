@@ -16,6 +16,7 @@ use clients::Clients;
 use nemesis::{FAILPOINT_SETTINGS, FAULTS, Nemesis};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn history_is_linearizable_under_node_faults() {
     let mut run = Run::begin().await;
     let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();

@@ -19,8 +19,9 @@ async fn wait_until_served(playground: &Playground, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root"]
 async fn zone_with_full_disk_keeps_serving_reports_cause_and_recovers() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -28,10 +29,7 @@ async fn zone_with_full_disk_keeps_serving_reports_cause_and_recovers() {
     let data_dir = playground.layout().data_dir(zone.name());
     let set_data_dir = |dir: &Path| zone.set_flag("--data-dir", &dir.display().to_string());
     zone.stop().await;
-    let Some(disk) = SmallDisk::from_dir(&data_dir) else {
-        println!("skipped: failed to mount a tmpfs");
-        return playground.stop().await;
-    };
+    let disk = SmallDisk::from_dir(&data_dir);
     set_data_dir(disk.path());
     zone.start().await.unwrap();
     playground.wait_zone_ready("east").await.unwrap();

@@ -29,8 +29,9 @@ const MAX_LOG_BYTES: u64 = 64 << 10;
 
 /// `TORII_SECURITY=long` (`make test-security`) uses three nodes and larger counts.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn deployment_with_tight_limits_keeps_serving_under_attack() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let long = std::env::var("TORII_SECURITY").is_ok_and(|mode| mode == "long");
     let (nodes, max_open_files) = if long { (3, 1024) } else { (1, 512) };
     // Give the attackers more file descriptors than their targets.

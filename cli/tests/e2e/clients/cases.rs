@@ -29,7 +29,7 @@ const fn case(
     }
 }
 
-/// Fast cases that always run.
+/// Fast cases.
 pub(super) const CASES: &[Case] = &[
     case(
         Curl,

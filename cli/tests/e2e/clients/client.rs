@@ -1,4 +1,4 @@
-//! Detects which clients are installed and runs test cases with them.
+//! Runs test cases with real clients.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -44,7 +44,7 @@ pub(super) enum Client {
 }
 
 impl Client {
-    /// Returns the client's name as used in `TORII_REQUIRE`.
+    /// Returns the name of the client's program or Python package.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Curl => "curl",
@@ -55,22 +55,6 @@ impl Client {
             Self::H2spec => "h2spec",
             Self::Browser => "chromium",
         }
-    }
-
-    /// Returns an error if the client is not installed.
-    pub(super) async fn check_installed(self) -> Result<(), String> {
-        let found = match self {
-            Self::WebSockets => succeeds(&python(), &["-c", "import websockets.sync.client"]).await,
-            Self::Grpc => succeeds(&python(), &["-c", "import grpc"]).await,
-            Self::Python => succeeds(&python(), &["--version"]).await,
-            Self::Nginx => succeeds(Path::new(self.name()), &["-v"]).await,
-            Self::H2spec => succeeds(&tools_dir().join("h2spec"), &["--version"]).await,
-            Self::Curl | Self::Browser => succeeds(Path::new(self.name()), &["--version"]).await,
-        };
-        let name = self.name();
-        let missing =
-            || format!("{name} not found; run `make test-clients` to install the clients");
-        found.then_some(()).ok_or_else(missing)
     }
 
     /// Runs the cases and returns the output of each.
@@ -125,11 +109,4 @@ fn python() -> PathBuf {
     } else {
         PathBuf::from("python3")
     }
-}
-
-async fn succeeds(program: &Path, arguments: &[&str]) -> bool {
-    let mut command = Command::new(program);
-    let command = command.args(arguments).stdin(Stdio::null());
-    let output = command.output().await;
-    output.is_ok_and(|output| output.status.success())
 }

@@ -30,10 +30,9 @@ pub(super) struct ClientFixture {
 }
 
 impl ClientFixture {
-    /// Starts the deployment with extra arguments for `torii zone run`. Returns `None` if Envoy is
-    /// not installed.
-    pub(super) async fn start(zone_arguments: &[&str]) -> Option<Self> {
-        let mut options = with_envoy()?.nodes(1).zones(&["east"]);
+    /// Starts the deployment with extra arguments for `torii zone run`.
+    pub(super) async fn start(zone_arguments: &[&str]) -> Self {
+        let mut options = with_envoy().nodes(1).zones(&["east"]);
         options.apps = false;
         options.zone_arguments = zone_arguments.iter().map(ToString::to_string).collect();
         let playground = Playground::start(options).await.unwrap();
@@ -89,7 +88,7 @@ impl ClientFixture {
         let secret = fixture.prepare_home();
         let documents = format!("{secret}---\n{}", include_str!("resources.yaml"));
         fixture.playground.apply_and_wait(&documents).await.unwrap();
-        Some(fixture.with_nginx())
+        fixture.with_nginx()
     }
 
     pub(super) async fn stop(self) {

@@ -7,7 +7,7 @@ use torii_local::{Playground, PlaygroundOptions};
 
 use crate::examples::runner::ExampleRunner;
 use crate::examples::stop_playground;
-use crate::transparent_proxy::{rerun_in_namespace, supports_namespaces};
+use crate::transparent_proxy::rerun_in_namespace;
 use crate::with_envoy;
 
 const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
@@ -21,10 +21,9 @@ macro_rules! guides {
 
         $(
             #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "needs Envoy, curl, openssl"]
             async fn $name() {
-                if let Some(options) = with_envoy() {
-                    run_guide(concat!("docs/guides/", $page), $deployment(options)).await;
-                }
+                run_guide(concat!("docs/guides/", $page), $deployment(with_envoy())).await;
             }
         )*
     };
@@ -70,12 +69,13 @@ guides! {
 /// This guide installs nftables rules, so it runs in its own network namespace, which requires
 /// root.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, curl"]
 async fn transparent_proxy() {
     const IN_NAMESPACE_ENV: &str = "TORII_TEST_DOCS_INSIDE";
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
         run_guide(TRANSPARENT_PROXY_PAGE, one_zone(options)).await;
-    } else if supports_namespaces() {
+    } else {
         let envoy = options.envoy.unwrap();
         rerun_in_namespace("docs::guides::transparent_proxy", IN_NAMESPACE_ENV, &envoy);
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::examples::runner::ExampleRunner;
-use crate::transparent_proxy::{rerun_in_namespace, supports_namespaces};
+use crate::transparent_proxy::rerun_in_namespace;
 
 /// Starts the control planes and a gateway as `torii --help` describes, and sends a request.
 pub(super) async fn run_quick_start(envoy: &Path) {
@@ -35,16 +35,13 @@ pub(super) async fn run_zone_example_on_same_host(envoy: &Path) {
 /// This example does not use loopback addresses, so it runs in its own network namespace, which
 /// requires root.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, curl"]
 async fn zone_example_on_own_host_works_as_printed() {
     const NAME: &str = "docs::help::zone_example_on_own_host_works_as_printed";
     const IN_NAMESPACE_ENV: &str = "TORII_TEST_DOCS_INSIDE";
-    let Some(envoy) = torii_testing::envoy() else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     if std::env::var_os(IN_NAMESPACE_ENV).is_none() {
-        if supports_namespaces() {
-            rerun_in_namespace(NAME, IN_NAMESPACE_ENV, &envoy);
-        }
+        rerun_in_namespace(NAME, IN_NAMESPACE_ENV, &envoy);
         return;
     }
     let mut runner = ExampleRunner::without_deployment(&envoy);

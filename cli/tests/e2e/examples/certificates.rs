@@ -18,10 +18,9 @@ const SHOP: &str = "shop.example.com";
 const BLOG: &str = "blog.example.com";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl, openssl"]
 async fn certificate_updates_do_not_disrupt_traffic() {
-    let Some((playground, mut runner)) = start_playground().await else {
-        return;
-    };
+    let (playground, mut runner) = start_playground().await;
     runner.run_example("https").await;
     let gateway = SocketAddr::from((playground.layout().zone_address(0), 8443));
     check_rotation_fails_no_requests(gateway, &runner).await;

@@ -34,10 +34,9 @@ const EXTERNAL_SERVICES: &str = "{type: ExternalService, mesh: guarded, name: gr
 ";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl, openssl"]
 async fn mtls_example_authenticates_gateway_and_enforces_permissions() {
-    let Some((playground, mut runner)) = start_playground().await else {
-        return;
-    };
+    let (playground, mut runner) = start_playground().await;
     runner.run_example("mtls").await;
     let file = runner.file("deploy/examples/mtls/mesh.yaml");
     let mesh = std::fs::read_to_string(file).unwrap();
@@ -62,10 +61,9 @@ async fn mtls_example_authenticates_gateway_and_enforces_permissions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl, openssl"]
 async fn delegated_cross_mesh_egress_and_probe_examples_match_readmes() {
-    let Some((playground, mut runner)) = start_playground().await else {
-        return;
-    };
+    let (playground, mut runner) = start_playground().await;
     for example in ["delegated-gateway", "cross-mesh", "egress"] {
         runner.run_example(example).await;
     }

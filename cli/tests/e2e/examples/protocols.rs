@@ -20,10 +20,9 @@ const FRAME: [u8; 7] = [0x81, 0x81, 1, 2, 3, 4, b'x' ^ 1];
 const MESSAGE: &[u8] = &[0, 0, 0, 0, 2, 8, 1];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
 async fn websocket_and_grpc_examples_reach_their_services() {
-    let Some((playground, mut runner)) = start_playground().await else {
-        return;
-    };
+    let (playground, mut runner) = start_playground().await;
     let address = playground.layout().zone_address(0);
     let gateway = SocketAddr::from((address, 8080));
     backend::start_websocket(SocketAddr::from((address, 5107))).await;

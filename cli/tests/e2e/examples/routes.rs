@@ -10,10 +10,9 @@ use super::{start_playground, stop_playground};
 use crate::DEADLINE;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
 async fn route_examples_match_readmes() {
-    let Some((playground, mut runner)) = start_playground().await else {
-        return;
-    };
+    let (playground, mut runner) = start_playground().await;
     for example in [
         "http-routes",
         "headers",

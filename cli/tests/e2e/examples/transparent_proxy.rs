@@ -5,20 +5,19 @@ use torii_local::Playground;
 
 use super::runner::ExampleRunner;
 use super::stop_playground;
-use crate::transparent_proxy::{rerun_in_namespace, supports_namespaces};
+use crate::transparent_proxy::rerun_in_namespace;
 use crate::with_envoy;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, curl, nginx"]
 async fn applications_and_nginx_reach_services_by_hostname() {
     const TEST_NAME: &str =
         "examples::transparent_proxy::applications_and_nginx_reach_services_by_hostname";
     const IN_NAMESPACE_ENV: &str = "TORII_TEST_EXAMPLES_INSIDE";
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
     if std::env::var_os(IN_NAMESPACE_ENV).is_none() {
-        if supports_namespaces() {
-            rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
-        }
+        rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
         return;
     }
     let playground = Playground::start(options.nodes(1).without_gateways().zones(&["east"]));
@@ -27,12 +26,8 @@ async fn applications_and_nginx_reach_services_by_hostname() {
     runner.install_fake_sudo();
     runner.run_example("hostnames-dns").await;
     runner.kill("proxies/visitor.yaml").await;
-    if let Err(error) = std::process::Command::new("nginx").arg("-v").output() {
-        torii_testing::skip("nginx", error);
-    } else {
-        runner.run_example("delegated-gateway/by-name").await;
-        runner.kill("proxies/nginx.yaml").await;
-    }
+    runner.run_example("delegated-gateway/by-name").await;
+    runner.kill("proxies/nginx.yaml").await;
     runner.run_example("delegated-gateway/kuma-3").await;
     stop_playground(playground, runner).await;
 }

@@ -13,8 +13,9 @@ use crate::{DEADLINE, with_envoy};
 const EXPECTED_BODY: &str = "ledger, from a hidden zone";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
 async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
     let playground =
         Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));

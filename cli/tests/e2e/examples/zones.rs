@@ -10,22 +10,21 @@ use crate::reconnect::wait_for_reconnect;
 use crate::{DEADLINE, with_envoy};
 
 /// Starts two zones and runs the example.
-async fn start_two_zones() -> Option<(Playground, ExampleRunner)> {
-    let options = with_envoy()?;
+async fn start_two_zones() -> (Playground, ExampleRunner) {
+    let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
     let playground =
         Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
     let playground = playground.await.unwrap();
     let mut runner = ExampleRunner::new(&playground, &envoy);
     runner.run_example("zones").await;
-    Some((playground, runner))
+    (playground, runner)
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
 async fn remote_service_is_reachable_while_any_path_exists() {
-    let Some((playground, mut runner)) = start_two_zones().await else {
-        return;
-    };
+    let (playground, mut runner) = start_two_zones().await;
     check_local_zone_is_preferred(&playground, &mut runner).await;
     check_ingress_failover(&playground, &mut runner).await;
     check_zone_egress_is_required(&playground, &mut runner).await;

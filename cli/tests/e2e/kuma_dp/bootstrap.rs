@@ -12,7 +12,6 @@ use super::{
     start_playground, xds_port_client,
 };
 use crate::recorded::{load_recording, text};
-use crate::with_envoy;
 
 /// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
 /// reason.
@@ -81,13 +80,10 @@ fn flatten(value: &Value) -> BTreeMap<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, Kuma recordings"]
 async fn bootstrap_matches_kuma_and_passes_envoy_validation() {
-    let Some(recording) = load_recording(RECORDING) else {
-        return;
-    };
-    let Some(envoy) = with_envoy().and_then(|options| options.envoy) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
+    let envoy = torii_testing::envoy();
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
     let (response, document) = fetch_bootstrap(&recording, &playground, &token).await;
@@ -156,10 +152,9 @@ async fn validate(envoy: &Path, dir: &Path, document: &Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn bootstrap_errors_use_status_codes_that_kuma_dp_expects() {
-    let Some(recording) = load_recording(RECORDING) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
     let zone = xds_port_client(&playground);

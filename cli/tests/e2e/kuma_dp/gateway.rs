@@ -6,10 +6,10 @@ use torii_local::{Playground, route_with_header, wait_until};
 use super::{
     PROXY, RECORDING, ZONE, fetch_bootstrap, issue_token, sidecar, start_envoy, start_playground,
 };
+use crate::DEADLINE;
 use crate::endpoint_health::wait_for_output;
 use crate::https::admin_client;
 use crate::recorded::load_recording;
-use crate::{DEADLINE, with_envoy};
 
 /// Waits until the gateway responds with `value` in the `x-change` header.
 async fn wait_until_served(playground: &Playground, value: &str) {
@@ -30,13 +30,10 @@ async fn wait_until_served(playground: &Playground, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, Kuma recordings"]
 async fn envoy_with_kuma_dp_bootstrap_serves_route_updates() {
-    let Some(recording) = load_recording(RECORDING) else {
-        return;
-    };
-    let Some(envoy) = with_envoy().and_then(|options| options.envoy) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
+    let envoy = torii_testing::envoy();
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
     let (_, document) = fetch_bootstrap(&recording, &playground, &token).await;

@@ -299,13 +299,10 @@ async fn replay_startup(stream: &mut AdsStream, recorded: &[DiscoveryRequest]) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kuma recordings"]
 async fn recorded_envoy_gets_expected_responses_on_start_update_and_reconnect() {
-    let (Some(recording), Some(reconnect)) = (
-        load_recording(RECORDING),
-        load_recording("dp/zone-restart.jsonl"),
-    ) else {
-        return;
-    };
+    let recording = load_recording(RECORDING);
+    let reconnect = load_recording("dp/zone-restart.jsonl");
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
     let channel = connect(&playground).await;

@@ -30,8 +30,9 @@ const APPLICATION: &str = "demo-app_kuma-demo_svc_5000";
 const MESH: &str = "{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
 async fn kuma_and_torii_zones_exchange_zone_ingresses() {
-    let Some(options) = with_envoy() else { return };
+    let options = with_envoy();
     let mut options = options.nodes(1).zones(&[TORII_ZONE]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
     let playground = Playground::start(options).await.unwrap();

@@ -23,8 +23,8 @@ pub(super) struct PolicyFixture {
 }
 
 impl PolicyFixture {
-    pub(super) async fn start(zones: &[&str]) -> Option<Self> {
-        let mut options = with_envoy()?.nodes(1).zones(zones);
+    pub(super) async fn start(zones: &[&str]) -> Self {
+        let mut options = with_envoy().nodes(1).zones(zones);
         options.apps = false;
         let playground = Playground::start(options).await.unwrap();
         let address = SocketAddr::from((playground.layout().zone_address(0), 5000));
@@ -34,7 +34,7 @@ impl PolicyFixture {
         };
         fixture.register("app", SERVICE, "http", &fixture.app).await;
         fixture.wait_for_status_code("/", 200).await;
-        Some(fixture)
+        fixture
     }
 
     pub(super) async fn stop(self) {

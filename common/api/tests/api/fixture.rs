@@ -11,7 +11,7 @@ use http::{HeaderMap, Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
 use torii_api::{AdmissionHooks, Api, Routes, ServerInfo, TokenKeys, router, router_with};
-use torii_auth::{Claims, KeyRing, SigningKey, TokenFamily, UserClaims, ZoneClaims};
+use torii_auth::{Claims, KeyRing, TokenFamily, UserClaims, ZoneClaims};
 use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Kind, Mode, Resource, ResourceKey};
@@ -232,9 +232,8 @@ pub(crate) fn request(
     request
 }
 
-/// Signing key secrets. Key generation is slow, so all tests and token families share one key.
+/// Signing key secrets. All tests and token families share one key.
 static KEYS: LazyLock<Vec<Resource>> = LazyLock::new(|| {
-    let pem = SigningKey::generate().unwrap().to_pem().unwrap();
     let mesh = TokenFamily::Dataplane {
         mesh: "default".into(),
     };
@@ -243,7 +242,7 @@ static KEYS: LazyLock<Vec<Resource>> = LazyLock::new(|| {
         .map(|family| {
             let key = family.signing_key(1);
             let spec = proto::Secret {
-                data: Some(pem.clone().into_bytes()),
+                data: Some(torii_testing::RSA_KEY.to_vec()),
             };
             match family {
                 TokenFamily::Dataplane { mesh } => Resource::new::<Secret>(mesh, &key.name, &spec),

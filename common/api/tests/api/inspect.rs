@@ -83,8 +83,9 @@ fn stable_fields(item: &Value) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs Kuma recordings"]
 async fn inspect_matches_recorded_kuma_responses() {
-    let Some(dir) = recordings() else { return };
+    let dir = recordings();
     let mut seed_exchanges = read_jsonl(dir.join("rest/rest.jsonl"));
     for command in read_jsonl(dir.join("kumactl/get.jsonl")) {
         seed_exchanges.extend(command["http"].as_array().unwrap().iter().cloned());

@@ -12,9 +12,8 @@ use torii_store::Change;
 
 use crate::fixture::{Fixture, request};
 
-/// Returns the recordings directory, if it is available.
-pub(crate) fn recordings() -> Option<PathBuf> {
-    Some(torii_testing::shared()?.join("recordings"))
+pub(crate) fn recordings() -> PathBuf {
+    torii_testing::shared().join("recordings")
 }
 
 pub(crate) fn read_jsonl(file: PathBuf) -> Vec<Value> {
@@ -176,8 +175,9 @@ fn is_expected(item: &Value) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs Kuma recordings"]
 async fn kumactl_requests_match_recorded_kuma_responses() {
-    let Some(dir) = recordings() else { return };
+    let dir = recordings();
     let mut seed_exchanges = read_jsonl(dir.join("rest/rest.jsonl"));
     // Also seed what kumactl listed later, except for the resources that it created.
     for command in read_jsonl(dir.join("kumactl/get.jsonl")) {
@@ -243,8 +243,9 @@ const KNOWN_DIFFERENCES: [&str; 2] = ["unknown field", "a copy that came from th
 const ANONYMOUS_HEADERS: [&str; 2] = ["X-Forwarded-For", "Host"];
 
 #[tokio::test]
+#[ignore = "needs Kuma recordings"]
 async fn raw_requests_match_recorded_kuma_statuses_and_titles() {
-    let Some(dir) = recordings() else { return };
+    let dir = recordings();
     let recorded = read_jsonl(dir.join("rest/rest.jsonl"));
     let global = Fixture::with_admission_hooks(Arc::new(ConnectedZoneHook)).await;
     let zone = Fixture::zone().await;

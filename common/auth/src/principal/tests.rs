@@ -9,8 +9,10 @@ use crate::keys::SigningKey;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
-static OTHER_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+static KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::RSA_KEY).unwrap());
+static OTHER_KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::OTHER_RSA_KEY).unwrap());
 
 fn now() -> Timestamp {
     "2026-11-24T16:34:16Z".parse().unwrap()

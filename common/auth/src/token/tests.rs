@@ -16,9 +16,10 @@ use super::*;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Shared between tests, because generating a key takes about a second.
-static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
-static OTHER_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+static KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::RSA_KEY).unwrap());
+static OTHER_KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::OTHER_RSA_KEY).unwrap());
 
 fn now() -> Timestamp {
     "2026-11-24T16:34:16Z".parse().unwrap()
@@ -329,10 +330,9 @@ fn bearer_token_is_extracted_from_headers() {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn issued_tokens_match_kuma_layout() {
-    let Some(shared) = torii_testing::shared() else {
-        return;
-    };
+    let shared = torii_testing::shared();
     let text = std::fs::read_to_string(shared.join("recordings/kumactl/generate.jsonl")).unwrap();
     let mut compared = BTreeSet::new();
     for line in text.lines() {

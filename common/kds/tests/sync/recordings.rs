@@ -32,9 +32,8 @@ const FILES: [&str; 6] = [
 const GLOBAL_TO_ZONE: &str = "/kuma.mesh.v1alpha1.KDSSyncService/GlobalToZoneSync";
 const ZONE_TO_GLOBAL: &str = "/kuma.mesh.v1alpha1.KDSSyncService/ZoneToGlobalSync";
 
-/// Returns the directory with the recordings, if it exists on this host.
-fn recordings_dir() -> Option<PathBuf> {
-    Some(torii_testing::shared()?.join("recordings/kds"))
+fn recordings_dir() -> PathBuf {
+    torii_testing::shared().join("recordings/kds")
 }
 
 #[derive(Debug)]
@@ -91,8 +90,9 @@ fn reencoded_len<M: Message + Default>(raw: &[u8]) -> usize {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn recorded_messages_decode_without_loss() {
-    let Some(dir) = recordings_dir() else { return };
+    let dir = recordings_dir();
     let mut count = 0;
     for file in FILES {
         for message in read_recording(&dir, file) {
@@ -150,8 +150,9 @@ fn source(sent: &Resource, keep: &[&str]) -> Resource {
 
 /// For every supported kind, Torii's encoder must produce the recorded bytes and version.
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn encoded_resources_match_kuma() {
-    let Some(dir) = recordings_dir() else { return };
+    let dir = recordings_dir();
     let to_zone = SyncScope::ToZone {
         variant: Variant::Hashed,
         public_key: |key| Some(key.to_vec()),
@@ -290,8 +291,9 @@ fn recorded_snapshot(recorded: &[RecordedMessage]) -> FullSnapshot {
 
 /// Replays a zone's subscriptions against the sender. Each type must get exactly one full response.
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn sender_responses_are_valid_for_recorded_kuma_zone() {
-    let Some(dir) = recordings_dir() else { return };
+    let dir = recordings_dir();
     for file in ["first-join", "reconnect-and-changes"] {
         let recorded = read_recording(&dir, file);
         let requests = requests(&recorded, GLOBAL_TO_ZONE);
@@ -414,8 +416,9 @@ fn assert_valid_for_kuma_zone(responses_by_type: &BTreeMap<String, DeltaDiscover
 /// Replays a global control plane's responses against the receiver, which must store them and ACK
 /// the recorded nonces.
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn receiver_stores_and_acks_recorded_kuma_global() {
-    let Some(dir) = recordings_dir() else { return };
+    let dir = recordings_dir();
     for file in ["first-join", "reconnect-and-changes", "zone-restart"] {
         let recorded = read_recording(&dir, file);
         let stream = recorded

@@ -236,7 +236,7 @@ fn assert_linear_cost(name: &str, shapes: &[Shape], read: fn(&str) -> usize) {
 }
 
 #[test]
-#[ignore = "takes minutes without optimization"]
+#[ignore = "run by `make test-complexity`"]
 fn document_parsing_cost_is_linear() {
     assert_linear_cost("documents", SHAPES, read);
 }
@@ -247,7 +247,7 @@ fn request_body_parsing_cost_is_linear() {
 }
 
 #[test]
-#[ignore = "takes minutes without optimization"]
+#[ignore = "run by `make test-complexity`"]
 fn proxy_template_value_parsing_cost_is_linear() {
     // The value is a string that contains YAML, which is parsed separately.
     fn template(text: &str) -> usize {
@@ -266,7 +266,7 @@ fn proxy_template_value_parsing_cost_is_linear() {
 }
 
 #[test]
-#[ignore = "takes minutes without optimization"]
+#[ignore = "run by `make test-complexity`"]
 fn regex_validation_cost_is_linear() {
     let shapes: &[Shape] = &[
         ("groups", |length| filled("(a|b)", length)),

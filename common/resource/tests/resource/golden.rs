@@ -8,10 +8,9 @@ use torii_resource::{AdmissionContext, Mode};
 const REJECTED: [(&str, &str); 0] = [];
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn golden_inputs_are_valid_and_admitted() {
-    let Some(dir) = torii_testing::shared() else {
-        return;
-    };
+    let dir = torii_testing::shared();
     let (mut count, mut rejected) = (0, Vec::new());
     for kind in std::fs::read_dir(dir.join("golden/gateway")).unwrap() {
         let mut cases: Vec<_> = std::fs::read_dir(kind.unwrap().path())

@@ -50,19 +50,17 @@ fn accepts(envoy: &Path, patterns: &[&str]) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_valid_patterns() {
-    let Some(envoy) = torii_testing::envoy() else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     let patterns: Vec<_> = include_str!("../../src/re2/accepted.txt").lines().collect();
     assert_eq!(accepts(&envoy, &patterns), Ok(()));
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_rejects_invalid_patterns() {
-    let Some(envoy) = torii_testing::envoy() else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     for pattern in include_str!("../../src/re2/rejected.txt").lines() {
         let accepted = accepts(&envoy, &[pattern]).is_ok();
         assert_eq!(

@@ -68,10 +68,9 @@ fn stored(json: &Value) -> Resource {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn recorded_responses_round_trip() {
-    let Some(dir) = torii_testing::shared() else {
-        return;
-    };
+    let dir = torii_testing::shared();
     let mut count = 0;
     for name in [
         "kumactl/get.jsonl",
@@ -101,10 +100,9 @@ fn recorded_responses_round_trip() {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn recorded_successful_writes_are_admitted() {
-    let Some(dir) = torii_testing::shared() else {
-        return;
-    };
+    let dir = torii_testing::shared();
     let mut count = 0;
     for name in ["kumactl/apply.jsonl", "rest/rest.jsonl"] {
         for exchange in exchanges(&shared::read_recording(&dir, name)) {
@@ -152,10 +150,9 @@ fn recorded_successful_writes_are_admitted() {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn recorded_rejections_match_field_and_reason() {
-    let Some(dir) = torii_testing::shared() else {
-        return;
-    };
+    let dir = torii_testing::shared();
     let mut count = 0;
     for exchange in shared::read_recording(&dir, "rest/rest.jsonl") {
         let response = exchange["response_body"]
@@ -213,10 +210,9 @@ fn recorded_rejections_match_field_and_reason() {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn kubernetes_format_matches_recording() {
-    let Some(dir) = torii_testing::shared() else {
-        return;
-    };
+    let dir = torii_testing::shared();
     let lines = shared::read_recording(&dir, "rest/rest.jsonl");
     let body = |suffix: &str| {
         lines
@@ -235,10 +231,9 @@ fn kubernetes_format_matches_recording() {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn kds_encoding_matches_recordings_byte_for_byte() {
-    let Some(dir) = torii_testing::shared() else {
-        return;
-    };
+    let dir = torii_testing::shared();
     let (mut count, mut kinds) = (0, BTreeSet::new());
     for name in [
         "kds/first-join.jsonl",

@@ -1,4 +1,4 @@
-//! Test helpers for the shared data directory outside the repository. Tests skip if it is missing.
+//! Test helpers for the shared data directory outside the repository.
 
 #![allow(
     clippy::panic,

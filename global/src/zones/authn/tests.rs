@@ -14,8 +14,10 @@ use torii_resource::{Resource, Stamp};
 
 use super::{AuthenticatedZone, ZoneAllowlist, authenticate_zone};
 
-static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
-static OTHER_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+static KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::RSA_KEY).unwrap());
+static OTHER_KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::OTHER_RSA_KEY).unwrap());
 
 pub(super) fn now() -> Timestamp {
     Timestamp::from_second(1_800_000_000).unwrap()

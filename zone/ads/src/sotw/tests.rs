@@ -139,8 +139,8 @@ struct Recorded {
     raw: Vec<u8>,
 }
 
-fn recording(name: &str, stream: u64) -> Option<Vec<Recorded>> {
-    let path = torii_testing::shared()?.join("recordings/dp").join(name);
+fn recording(name: &str, stream: u64) -> Vec<Recorded> {
+    let path = torii_testing::shared().join("recordings/dp").join(name);
     let text = std::fs::read_to_string(&path).expect("recording exists");
     let lines = text
         .lines()
@@ -152,7 +152,7 @@ fn recording(name: &str, stream: u64) -> Option<Vec<Recorded>> {
             .decode(event["raw"].as_str().expect("raw"))
             .expect("base64"),
     });
-    Some(recorded.collect())
+    recorded.collect()
 }
 
 /// Splits a recorded stream into requests and responses.
@@ -202,10 +202,9 @@ fn apply_responses(snapshot: &mut XdsSnapshot, responses: &[DiscoveryResponse]) 
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn recorded_envoy_starts_and_applies_changes() {
-    let Some(recorded) = recording("gateway-start-and-changes.jsonl", 3) else {
-        return;
-    };
+    let recorded = recording("gateway-start-and-changes.jsonl", 3);
     let (requests, responses) = split(&recorded);
     let (mut requests, blue) = (requests.into_iter(), ["blue-8f8e5d52988752a6"]);
     let mut next = || requests.next().expect("recording has another request");
@@ -305,10 +304,9 @@ fn recorded_envoy_starts_and_applies_changes() {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn recorded_reconnect_gets_response_for_every_type() {
-    let Some(recorded) = recording("zone-restart.jsonl", 35) else {
-        return;
-    };
+    let recorded = recording("zone-restart.jsonl", 35);
     let (requests, responses) = split(&recorded);
     let mut snapshot = XdsSnapshot::new();
     apply_responses(&mut snapshot, &responses);

@@ -7,9 +7,7 @@ use crate::config::{extension, listener_with_extension, route, runtime};
 use crate::fixture::Fixture;
 
 async fn check_extension_update(address: Ipv4Addr, api: &str) {
-    let Some(mut fixture) = Fixture::start(address, api).await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, api).await;
     let mut fixed = vec![
         runtime(),
         listener_with_extension("first", fixture.gateway, "first", "limit"),
@@ -49,11 +47,13 @@ async fn check_extension_update(address: Ipv4Addr, api: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_extension_update_keeps_listener_delta() {
     check_extension_update(Ipv4Addr::new(127, 0, 0, 74), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_extension_update_keeps_listener_sotw() {
     check_extension_update(Ipv4Addr::new(127, 0, 0, 75), "GRPC").await;
 }

@@ -86,10 +86,9 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    /// Starts the fixture with both listeners routing to `blue`. Returns `None` if Envoy is not
-    /// installed.
-    pub(crate) async fn start(address: Ipv4Addr, api: &str) -> Option<Self> {
-        let binary = torii_testing::envoy()?;
+    /// Starts the fixture with both listeners routing to `blue`.
+    pub(crate) async fn start(address: Ipv4Addr, api: &str) -> Self {
+        let binary = torii_testing::envoy();
         let (blue, green) = (
             backend::serve(address, "blue").await,
             backend::serve(address, "green").await,
@@ -132,7 +131,7 @@ impl Fixture {
         };
         fixture.apply(&fixture.two_routes("blue", "0", "blue"));
         fixture.wait_for_ack().await;
-        Some(fixture)
+        fixture
     }
 
     /// Builds both listeners, with routes to `backend` and `second_backend` that set `header`, and

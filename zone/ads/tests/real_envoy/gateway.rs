@@ -17,10 +17,9 @@ use crate::config::{
 use crate::fixture::{Fixture, Load, key};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_gateway_starts_and_applies_header_change() {
-    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 61), "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(Ipv4Addr::new(127, 0, 0, 61), "DELTA_GRPC").await;
     fixture
         .wait_for_response(fixture.gateway, |response| {
             response.status == 200 && response.body == "blue" && response.version == "0"
@@ -52,10 +51,9 @@ async fn e2e_gateway_starts_and_applies_header_change() {
 
 /// The log directory may be missing on some hosts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_service_is_reachable_when_health_check_log_is_unwritable() {
-    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 79), "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(Ipv4Addr::new(127, 0, 0, 79), "DELTA_GRPC").await;
     let mut resources = fixture.two_routes("green", "1", "blue");
     let [_, endpoints] = fixture.backend("green");
     resources.extend([health_checked_cluster("green", "/nowhere/log"), endpoints]);
@@ -110,9 +108,7 @@ impl Fixture {
 }
 
 async fn backend_changes_under_load(address: Ipv4Addr, api: &str) {
-    let Some(mut fixture) = Fixture::start(address, api).await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, api).await;
     fixture
         .wait_for_response(fixture.gateway, |response| response.body == "blue")
         .await;
@@ -146,20 +142,21 @@ async fn backend_changes_under_load(address: Ipv4Addr, api: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_backend_changes_under_load_are_hitless_delta() {
     backend_changes_under_load(Ipv4Addr::new(127, 0, 0, 62), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_backend_changes_under_load_are_hitless_sotw() {
     backend_changes_under_load(Ipv4Addr::new(127, 0, 0, 68), "GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_change_while_disconnected_is_applied_after_reconnect() {
-    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 69), "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(Ipv4Addr::new(127, 0, 0, 69), "DELTA_GRPC").await;
     let load = Load::start(fixture.gateway);
     for change in 1..=3 {
         // Dropping the old sender closes the stream, so the next stream starts with a different
@@ -181,10 +178,9 @@ async fn e2e_change_while_disconnected_is_applied_after_reconnect() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_rejected_route_is_reported_and_does_not_block_others() {
-    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 63), "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(Ipv4Addr::new(127, 0, 0, 63), "DELTA_GRPC").await;
     let mut resources = fixture.listeners();
     resources.extend([invalid_route("first"), route("second", "moved", "blue")]);
     resources.extend(fixture.backend("blue"));
@@ -229,10 +225,9 @@ async fn e2e_rejected_route_is_reported_and_does_not_block_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_rejected_clusters_affect_only_their_own_routes() {
-    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 64), "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(Ipv4Addr::new(127, 0, 0, 64), "DELTA_GRPC").await;
     // Envoy fails to parse one cluster, which rejects the whole response, and rejects the other by
     // name.
     let mut resources = fixture.two_routes("green", "1", "unreadable");
@@ -273,10 +268,9 @@ async fn e2e_rejected_clusters_affect_only_their_own_routes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_cluster_waiting_for_dns_does_not_delay_others() {
-    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 65), "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(Ipv4Addr::new(127, 0, 0, 65), "DELTA_GRPC").await;
     let mut resources = fixture.two_routes("green", "1", "slow");
     resources.extend(fixture.backend("green"));
     resources.push(dns_cluster("slow", "no-such-host.invalid"));

@@ -20,9 +20,7 @@ async fn get(addr: SocketAddr, host: &str) -> HttpResponse {
 }
 
 async fn check_host_churn(address: Ipv4Addr, api: &str) {
-    let Some(mut fixture) = Fixture::start(address, api).await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, api).await;
     let mut fixed = vec![runtime(), scoped_listener("scoped", fixture.gateway)];
     fixed.extend(fixture.backend("blue"));
     let green = fixture.backend("green");
@@ -52,19 +50,19 @@ async fn check_host_churn(address: Ipv4Addr, api: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_scoped_hosts_are_added_and_removed_delta() {
     check_host_churn(Ipv4Addr::new(127, 0, 0, 70), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_scoped_hosts_are_added_and_removed_sotw() {
     check_host_churn(Ipv4Addr::new(127, 0, 0, 71), "GRPC").await;
 }
 
 async fn check_listener_churn(address: Ipv4Addr, api: &str) {
-    let Some(mut fixture) = Fixture::start(address, api).await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, api).await;
     let blue = fixture.backend("blue");
     let first = [runtime(), scoped_listener("scoped", fixture.gateway)];
     let second = [scoped_listener("other", fixture.second)];
@@ -98,11 +96,13 @@ async fn check_listener_churn(address: Ipv4Addr, api: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_scoped_listeners_are_added_and_removed_delta() {
     check_listener_churn(Ipv4Addr::new(127, 0, 0, 72), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_scoped_listeners_are_added_and_removed_sotw() {
     check_listener_churn(Ipv4Addr::new(127, 0, 0, 73), "GRPC").await;
 }
@@ -126,9 +126,7 @@ fn to_scoped(
 }
 
 async fn check_host_moves(address: Ipv4Addr, api: &str) {
-    let Some(mut fixture) = Fixture::start(address, api).await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, api).await;
     let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
     let mut fixed = vec![runtime(), listener("edge", fixture.gateway, "edge:*")];
     fixed.extend(fixture.backend("blue"));
@@ -190,11 +188,13 @@ async fn check_host_moves(address: Ipv4Addr, api: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_host_moves_to_own_route_config_without_errors_delta() {
     check_host_moves(Ipv4Addr::new(127, 0, 0, 76), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_host_moves_to_own_route_config_without_errors_sotw() {
     check_host_moves(Ipv4Addr::new(127, 0, 0, 77), "GRPC").await;
 }

@@ -94,9 +94,7 @@ fn outbounds(
 }
 
 async fn check_destination_change(address: Ipv4Addr, api: &str, protocol: &str) {
-    let Some(mut fixture) = Fixture::start(address, api).await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, api).await;
     let backend_ip = Ipv4Addr::new(127, 0, 0, 80);
     let services = [
         ("old", backend::serve(backend_ip, "old").await),
@@ -131,23 +129,24 @@ async fn check_destination_change(address: Ipv4Addr, api: &str, protocol: &str) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_tcp_connection_survives_destination_change() {
     check_destination_change(Ipv4Addr::new(127, 0, 0, 81), "DELTA_GRPC", "tcp").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_http_connection_is_reused_for_new_destination() {
     check_destination_change(Ipv4Addr::new(127, 0, 0, 82), "GRPC", "http").await;
 }
 
 /// MySQL clients send nothing until they receive the server's greeting.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_server_first_protocol_works_for_plaintext_client_in_permissive_mesh() {
     const GREETING: &[u8] = b"5.7.44";
     let address = Ipv4Addr::new(127, 0, 0, 83);
-    let Some(mut fixture) = Fixture::start(address, "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, "DELTA_GRPC").await;
     let database = TcpListener::bind((address, 0))
         .await
         .expect("failed to bind");
@@ -226,11 +225,10 @@ async fn read_head(stream: &mut TcpStream) -> std::io::Result<String> {
 /// Covers HTTP/1.0 (load balancer probes, nginx's former default), Apache HttpClient's TLS upgrade
 /// header, many headers and large cookies.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn e2e_sidecar_accepts_legacy_clients_and_large_headers() {
     let address = Ipv4Addr::new(127, 0, 0, 84);
-    let Some(mut fixture) = Fixture::start(address, "DELTA_GRPC").await else {
-        return;
-    };
+    let mut fixture = Fixture::start(address, "DELTA_GRPC").await;
     let service = serve_many_cookies(address).await.port();
     let [inbound, outbound] = [(); 2].map(|()| free_port(address));
     let sent = split_sidecar_listeners(&render(&format!(

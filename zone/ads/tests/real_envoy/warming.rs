@@ -101,8 +101,8 @@ fn summarize(request: &DeltaDiscoveryRequest) -> Vec<String> {
 }
 
 impl ScriptedStream {
-    async fn start(address: Ipv4Addr) -> Option<Self> {
-        let binary = torii_testing::envoy()?;
+    async fn start(address: Ipv4Addr) -> Self {
+        let binary = torii_testing::envoy();
         let listener_socket = tokio::net::TcpListener::bind((address, 0))
             .await
             .expect("failed to bind");
@@ -133,7 +133,7 @@ impl ScriptedStream {
             _envoy: envoy,
         };
         stream.handle_startup().await;
-        Some(stream)
+        stream
     }
 
     /// Responds to all of Envoy's startup requests.
@@ -206,10 +206,9 @@ impl ScriptedStream {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn envoy_delays_cds_ack_until_clusters_are_warm() {
-    let Some(mut stream) = ScriptedStream::start(Ipv4Addr::new(127, 0, 0, 66)).await else {
-        return;
-    };
+    let mut stream = ScriptedStream::start(Ipv4Addr::new(127, 0, 0, 66)).await;
     let clusters = stream.send(&[cluster("green", 5)]).await;
     let ack = format!("ACK Cluster {clusters}");
     let mut seen = stream.barrier().await;
@@ -250,10 +249,9 @@ async fn envoy_delays_cds_ack_until_clusters_are_warm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Envoy"]
 async fn envoy_waits_for_endpoints_of_changed_cluster_without_requesting_them() {
-    let Some(mut stream) = ScriptedStream::start(Ipv4Addr::new(127, 0, 0, 67)).await else {
-        return;
-    };
+    let mut stream = ScriptedStream::start(Ipv4Addr::new(127, 0, 0, 67)).await;
     let clusters = stream.send(&[cluster("blue", 6)]).await;
     let ack = format!("ACK Cluster {clusters}");
     let mut seen = stream.barrier().await;

@@ -39,10 +39,9 @@ fn listener(socket: &Path, names: &[&str], etag: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs Envoy"]
 async fn table_tracks_envoy_and_survives_its_exit() {
-    let Some(envoy) = torii_testing::envoy() else {
-        return;
-    };
+    let envoy = torii_testing::envoy();
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name);
     let write = |names: &[&str], etag: &str| {

@@ -8,7 +8,7 @@ pub(crate) use torii_testing::envoy;
 
 /// Asserts that Envoy accepts these listeners and clusters without deprecation warnings.
 pub(crate) fn assert_accepted(listeners: &[Value], clusters: &[Value]) {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     let bootstrap = json!({
         "node": { "id": "test", "cluster": "test" },
         "staticResources": { "listeners": listeners, "clusters": clusters },

@@ -116,6 +116,7 @@ mod tests {
     /// Envoy would reject the cluster if its default minimum of 1024 were combined with a maximum
     /// of 500.
     #[test]
+    #[ignore = "needs Envoy"]
     fn envoy_accepts_max_ring_size_without_min() {
         let ring = RingHash {
             max_ring_size: 500,

@@ -127,6 +127,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs Envoy"]
     fn envoy_accepts_all_escaped_values() {
         let plain = PLAIN.iter().map(|name| format!("%{name}%"));
         let others = WITH_ARGUMENTS

@@ -101,10 +101,9 @@ fn outcome_label(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn route_engine_matches_envoy() {
-    let Some(binary) = torii_testing::envoy() else {
-        return;
-    };
+    let binary = torii_testing::envoy();
     let gateways = setting("TORII_CONFORMANCE_GATEWAYS", 40);
     let requests = setting("TORII_CONFORMANCE_REQUESTS", 1_500).div_ceil(gateways);
     let first_seed = setting("TORII_CONFORMANCE_SEED", 1);

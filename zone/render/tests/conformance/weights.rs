@@ -14,10 +14,9 @@ use crate::fixture::{self, Backends};
 const REQUESTS: u32 = 2_000;
 
 #[test]
+#[ignore = "needs Envoy"]
 fn backends_receive_requests_in_proportion_to_weight() {
-    let Some(binary) = torii_testing::envoy() else {
-        return;
-    };
+    let binary = torii_testing::envoy();
     let address = fixture::address(249);
     let selectors = json!([{ "match": { "kuma.io/service": "gw" } }]);
     let backend = |service: &str, weight: u32| json!({ "weight": weight, "destination": { "kuma.io/service": service } });

@@ -211,6 +211,7 @@ fn loopback_outbound_binds_port_with_transparent_proxy() {
 
 /// Mesh services enforce rate limits on their inbounds (policies §4.6).
 #[test]
+#[ignore = "needs Envoy"]
 fn outbound_rate_limit_applies_only_to_external_services() {
     const LIMIT: &str = "type: RateLimit
 name: l
@@ -229,10 +230,9 @@ conf: {http: {requests: 5, interval: 10s}}
     );
     let internal = filter(&rendered, "outbound:127.0.0.1:33033");
     assert!(!internal.to_string().contains(FILTER), "{internal}");
-    if let Some(envoy) = support::envoy() {
-        let bootstrap = support::bootstrap(&rendered.resources);
-        assert_eq!(support::validation_error(&envoy, bootstrap), None);
-    }
+    let envoy = support::envoy();
+    let bootstrap = support::bootstrap(&rendered.resources);
+    assert_eq!(support::validation_error(&envoy, bootstrap), None);
 }
 
 /// See mesh-traffic §5.5.
@@ -364,10 +364,9 @@ networking:
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_all_outbound_kinds() {
-    let Some(envoy) = support::envoy() else {
-        return;
-    };
+    let envoy = support::envoy();
     let other = BACKEND
         .replace("backend", "other")
         .replace("protocol: http", "protocol: grpc");

@@ -82,10 +82,9 @@ fn cases(shared: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn kuma_golden_cases_match_except_for_documented_differences() {
-    let Some(shared) = torii_testing::shared() else {
-        return;
-    };
+    let shared = torii_testing::shared();
     let mut case_count = 0;
     let mut failures = Vec::new();
     let mut applied = BTreeSet::new();

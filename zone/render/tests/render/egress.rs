@@ -201,8 +201,9 @@ fn zone_pinned_external_service_is_exported() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_egress_config() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     assert_accepted(&envoy, "egress", &egress().resources);
 }
 

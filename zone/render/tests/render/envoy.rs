@@ -28,8 +28,9 @@ pub(crate) fn assert_accepted(envoy: &Path, label: &str, snapshot: &XdsSnapshot)
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_all_golden_configs() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     for (name, input) in golden_inputs() {
         assert_accepted(
             &envoy,
@@ -42,8 +43,9 @@ fn envoy_accepts_all_golden_configs() {
 /// Envoy must know every operator that is passed through in header values, and must accept all
 /// other uses of `%`.
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_header_values_with_operators_and_percent_signs() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     let plain = "BYTES_RECEIVED BYTES_SENT CONNECTION_ID CONNECTION_TERMINATION_DETAILS \
         DOWNSTREAM_DIRECT_LOCAL_ADDRESS DOWNSTREAM_DIRECT_LOCAL_ADDRESS_WITHOUT_PORT DOWNSTREAM_DIRECT_LOCAL_PORT \
         DOWNSTREAM_DIRECT_REMOTE_ADDRESS DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT DOWNSTREAM_DIRECT_REMOTE_PORT \
@@ -107,8 +109,9 @@ conf:
 ";
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_ipv6_gateway() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     let dataplane = "type: Dataplane
 name: six
 networking: {address: '::1', gateway: {type: BUILTIN, tags: {kuma.io/service: edge-gateway}}}

@@ -238,10 +238,9 @@ fn inbound_passthrough_cannot_bypass_permissions() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_config_for_every_dns_mode() {
-    let Some(envoy) = support::envoy() else {
-        return;
-    };
+    let envoy = support::envoy();
     // Use many hostnames, because Envoy rejects direct responses that exceed the configured size
     // limit.
     let services = (0..200).map(|number| {

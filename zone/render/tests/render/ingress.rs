@@ -208,8 +208,9 @@ fn ingress_without_services_is_valid_and_invalid_addresses_are_reported() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_ingress_config() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     for (label, documents) in [
         ("services", &[INGRESS, RESOURCES][..]),
         ("nothing", &[INGRESS]),

@@ -187,8 +187,9 @@ fn arbitrary_route() -> impl Strategy<Value = MeshGatewayRoute> {
 /// Routes received over KDS are not validated locally. The invalid parts of 1,500 random routes
 /// must be dropped, so that Envoy accepts the rest.
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_config_from_arbitrary_routes() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     let mut runner = TestRunner::deterministic();
     for round in 0..5 {
         let mut all = golden_resources(GATEWAY);

@@ -18,10 +18,9 @@ use torii_resource::tags::Tags;
 use crate::support::{envoy, parse_resources, validation_error};
 
 #[test]
+#[ignore = "needs Kuma recordings"]
 fn server_secret_matches_kuma_golden_file() {
-    let Some(shared) = torii_testing::shared() else {
-        return;
-    };
+    let shared = torii_testing::shared();
     let dir = shared.join("golden/gateway/tls/tcp-route");
     let inputs = std::fs::read_to_string(dir.join("inputs.yaml")).unwrap();
     let (all, _) = parse_resources(&inputs);
@@ -102,8 +101,9 @@ fn socket_json(socket: &TransportSocket) -> Value {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_every_valid_certificate() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     let (mut secrets, mut sockets) = (Vec::new(), Vec::new());
     for (certificate, key) in [
         ("rsa-2048.crt", "rsa-2048.key"),
@@ -135,8 +135,9 @@ fn envoy_accepts_every_valid_certificate() {
 
 /// The checks that go beyond Kuma's mirror Envoy's, so Envoy must reject whatever they reject.
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_rejects_every_invalid_certificate() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     for (certificate, key) in [
         ("rsa-1024.crt", "rsa-1024.key"),
         ("rsa-pss.crt", "rsa-pss.key"),
@@ -174,8 +175,9 @@ fn envoy_rejects_every_invalid_certificate() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_every_tls_context() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     let (ca, certificate, key) = (
         read_fixture("secp384r1.crt"),
         read_fixture("prime256v1.crt"),

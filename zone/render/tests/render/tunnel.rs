@@ -118,8 +118,9 @@ fn initiator_without_acceptor_reports_missing_label() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_both_tunnel_ends() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     for (zone, name) in [("hidden", "out"), ("west", "hub")] {
         let rendered = rendered(zone, name, &[ACCEPTOR, INITIATOR, SERVICE]);
         let mut document = bootstrap(&rendered.resources);

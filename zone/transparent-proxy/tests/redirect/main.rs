@@ -1,7 +1,7 @@
 //! Tests the rules in a real kernel. One network namespace holds the applications and a fake
 //! sidecar, and a second one acts as a remote host.
 //!
-//! The tests need root and nftables, and are skipped otherwise.
+//! The tests need root and nftables.
 
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
@@ -146,6 +146,7 @@ fn is_ipv6_vip_redirected() -> bool {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn sidecar_detects_when_ipv6_is_not_redirected() {
     run_in_namespace("sidecar_detects_when_ipv6_is_not_redirected", || {
         assert!(
@@ -171,6 +172,7 @@ fn sidecar_detects_when_ipv6_is_not_redirected() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn sidecar_detects_outbound_and_dns_port_mismatch() {
     run_in_namespace("sidecar_detects_outbound_and_dns_port_mismatch", || {
         let mismatches = || {
@@ -219,6 +221,7 @@ fn sidecar_detects_outbound_and_dns_port_mismatch() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn sidecar_detects_inbound_port_mismatch() {
     run_in_namespace("sidecar_detects_inbound_port_mismatch", || {
         let mismatch = || Heartbeat::new().unwrap().mismatched_inbound_port(INBOUND);
@@ -238,6 +241,7 @@ fn sidecar_detects_inbound_port_mismatch() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn outbound_port_exclusion_does_not_apply_to_vips() {
     run_in_namespace("outbound_port_exclusion_does_not_apply_to_vips", || {
         start_servers();
@@ -251,6 +255,7 @@ fn outbound_port_exclusion_does_not_apply_to_vips() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn changing_redirect_port_discards_heartbeat() {
     run_in_namespace("changing_redirect_port_discards_heartbeat", || {
         start_servers();
@@ -274,6 +279,7 @@ fn changing_redirect_port_discards_heartbeat() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn fail_open_redirects_only_while_sidecar_is_alive() {
     run_in_namespace("fail_open_redirects_only_while_sidecar_is_alive", || {
         start_servers();
@@ -371,6 +377,7 @@ fn fail_open_redirects_only_while_sidecar_is_alive() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn inbound_traffic_is_redirected_without_heartbeat() {
     run_in_namespace("inbound_traffic_is_redirected_without_heartbeat", || {
         start_servers();
@@ -403,6 +410,7 @@ fn inbound_traffic_is_redirected_without_heartbeat() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn fail_closed_redirects_without_heartbeat() {
     run_in_namespace("fail_closed_redirects_without_heartbeat", || {
         start_servers();
@@ -424,6 +432,7 @@ fn fail_closed_redirects_without_heartbeat() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn redirect_all_dns_covers_any_nameserver() {
     run_in_namespace("redirect_all_dns_covers_any_nameserver", || {
         start_servers();
@@ -440,6 +449,7 @@ fn redirect_all_dns_covers_any_nameserver() {
 }
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn rejected_rules_leave_table_unchanged() {
     run_in_namespace("rejected_rules_leave_table_unchanged", || {
         // One set is over its size limit, so the whole transaction fails and the old rules remain.
@@ -479,6 +489,7 @@ table inet others {
 END";
 
 #[test]
+#[ignore = "needs root, nftables, IPv6"]
 fn dns_queries_that_bypass_sidecar_get_responses() {
     run_in_namespace("dns_queries_that_bypass_sidecar_get_responses", || {
         start_servers();

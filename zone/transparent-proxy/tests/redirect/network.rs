@@ -43,36 +43,17 @@ pub(crate) fn run_in_namespace(name: &str, test: impl FnOnce()) {
         test();
         return;
     }
-    let unshare = || {
-        let mut command = Command::new("unshare");
-        command.args([
-            "--net",
-            "--mount",
-            "--pid",
-            "--fork",
-            "--kill-child",
-            "--mount-proc",
-        ]);
-        command
-    };
-    let setup = format!("set -e\n{SETUP_SCRIPT} >/dev/null\n");
-    let probe = unshare().args(["sh", "-c", &setup]).output();
-    let probe = probe.map_err(|error| error.to_string()).and_then(|output| {
-        let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        output.status.success().then_some(()).ok_or(reason)
-    });
-    if let Err(reason) = probe {
-        torii_testing::skip(
-            "nftables",
-            format!("failed to set up a network namespace with nftables: {reason}"),
-        );
-        return;
+    for prerequisite in ["root", "nftables", "IPv6"] {
+        torii_testing::assert_declared(prerequisite);
     }
-    let output = unshare()
-        .args(["sh", "-c", &format!("{setup}exec \"$@\"")])
+    let script = format!("set -e\n{SETUP_SCRIPT} >/dev/null\nexec \"$@\"");
+    let output = Command::new("unshare")
+        .args(["--net", "--mount", "--pid", "--fork"])
+        .args(["--kill-child", "--mount-proc"])
+        .args(["sh", "-c", &script])
         .arg("sh")
         .arg(env::current_exe().unwrap())
-        .args([name, "--exact", "--nocapture"])
+        .args([name, "--exact", "--ignored", "--nocapture"])
         .env(IN_NAMESPACE_ENV, "1")
         .output()
         .unwrap();

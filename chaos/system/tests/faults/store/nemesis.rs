@@ -160,10 +160,7 @@ impl Nemesis<'_> {
         let server = &self.playground.globals()[node];
         let data_dir = self.playground.layout().data_dir(server.name());
         server.stop().await;
-        let Some(disk) = SmallDisk::from_dir(&data_dir) else {
-            println!("        skipped: failed to mount a tmpfs");
-            return;
-        };
+        let disk = SmallDisk::from_dir(&data_dir);
         server.set_flag("--data-dir", &disk.path().display().to_string());
         self.start(node).await;
         self.playground.wait_global_ready(node).await.unwrap();

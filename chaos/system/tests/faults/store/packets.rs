@@ -30,15 +30,10 @@ enum PacketLoss {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iptables"]
 async fn partitioned_leader_is_replaced_and_serves_no_stale_reads() {
     torii_auth::tls::install_provider();
-    let network = match Network::create(NODES) {
-        Ok(network) => network,
-        Err(error) => {
-            torii_testing::skip("iptables", error);
-            return;
-        }
-    };
+    let network = Network::create(NODES).unwrap();
     let mut run = Run::begin().await;
     let nodes = Nodes::start(network).await;
     while let Some(round) = run.next_round() {

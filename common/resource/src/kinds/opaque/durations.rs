@@ -112,10 +112,9 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs Kuma recordings"]
     fn duration_suffixes_match_only_durations_in_kuma_schemas() {
-        let Some(shared) = torii_testing::shared() else {
-            return;
-        };
+        let shared = torii_testing::shared();
         let files = std::fs::read_dir(shared.join("schemas/2.14.3")).unwrap();
         let files = files.map(|file| file.unwrap().path());
         let schemas = files.filter(|file| file.extension().is_some_and(|end| end == "yaml"));

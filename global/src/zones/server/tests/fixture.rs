@@ -32,7 +32,8 @@ use crate::status::gossip::SharedStatus;
 use crate::zones::server::{KdsServerState, router};
 use crate::zones::{Encoder, ZoneRegistry, resync};
 
-pub(super) static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+pub(super) static KEY: LazyLock<SigningKey> =
+    LazyLock::new(|| SigningKey::from_bytes(torii_testing::RSA_KEY).unwrap());
 
 /// A running KDS server and a channel to it.
 pub(super) struct Fixture {

@@ -210,6 +210,7 @@ fn json(log: &AccessLog) -> serde_json::Value {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_all_operators_and_default_formats() {
     let all: Vec<String> = PLAIN.iter().map(|name| format!("%{name}%")).collect();
     let format_with_all = format!(

@@ -161,8 +161,9 @@ fn bootstrap(log: &Path) -> Value {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_policies_with_extreme_values() {
-    let Some(envoy) = envoy() else { return };
+    let envoy = envoy();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("bootstrap.json");
     let bootstrap = bootstrap(&dir.path().join("events.log"));

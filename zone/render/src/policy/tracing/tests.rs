@@ -211,6 +211,7 @@ fn invalid_settings_report_their_field() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_all_tracers_and_their_clusters() {
     let mut zipkin = zipkin_at("https://[fd00::1]:9411/s?a=b");
     zipkin.sampling = Some(0.0);

@@ -39,10 +39,9 @@ fn bootstrap(rendered: &Rendered) -> Value {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_inbounds_of_every_protocol_and_mode() {
-    let Some(envoy) = support::envoy() else {
-        return;
-    };
+    let envoy = support::envoy();
     let protocols = ["http", "http2", "grpc", "kafka", "tcp"];
     let inbounds: Vec<_> = protocols
         .iter()

@@ -191,6 +191,7 @@ fn filter_cluster_becomes_listener_dependency() {
 }
 
 #[test]
+#[ignore = "needs Envoy"]
 fn envoy_accepts_patched_listener() {
     let snapshot = modified(
         "  - httpFilter: {match: {name: gzip-compress}, operation: remove}
