@@ -1,29 +1,55 @@
 #!/bin/sh
-# Builds the release artifacts in target/package: a tarball, a Debian package and an SBOM for each architecture, and
-# SHA256SUMS.
+# Builds the release artifacts in target/package. For each architecture, there is one archive with `torii` and
+# `torii-kube`, and a Debian package and an SBOM for each of the two. SHA256SUMS lists all files.
 #
 # Environment:
 #   ARCH     Architectures to build, for example "amd64 arm64". Fails if a toolchain is missing. If unset, builds every
 #            architecture whose toolchain is installed.
-#   PROFILE  Cargo profile. Use PROFILE=dev to package the binary that the tests built.
+#   PROFILE  Cargo profile (default: dist). With `dev`, packages the binaries that `make test-package` built.
 set -eu
 cd "$(dirname "$0")/../.."
 cargo=${CARGO:-cargo}
 target_dir=${CARGO_TARGET_DIR:-target}
 out=$target_dir/package
-if [ -z "${PROFILE:-}" ]; then
-    PROFILE=release
-    grep -qx '\[profile\.dist\]' Cargo.toml && PROFILE=dist
-fi
-profile_dir=$PROFILE
-[ "$PROFILE" != dev ] || profile_dir=debug
+profile=${PROFILE:-dist}
 host=$(rustc -vV | sed -n 's/^host: //p')
+version=$("$cargo" pkgid -p torii-cli | sed 's/.*[@#]//')
+# tar, cargo-deb and cargo-cyclonedx use this timestamp, which makes their output reproducible.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
+export SOURCE_DATE_EPOCH
+umask 022
 
 # Prints the missing prerequisites for building the given target, if any.
 missing_prerequisites() {
     [ "$1" != "$host" ] || return 0
     command -v "${1%%-*}-linux-gnu-gcc" >/dev/null || echo "gcc-${1%%-*}-linux-gnu (Debian package)"
     [ -d "$(rustc --print sysroot)/lib/rustlib/$1" ] || echo "\`rustup target add $1\`"
+}
+
+# The archive holds the files of the Debian packages, so that there is only one list of them.
+write_archive() {
+    name=torii-$version-linux-$arch
+    root=$out/root
+    for package in torii torii-kube; do
+        dpkg-deb --extract "$out/${package}_${version}_$arch.deb" "$root"
+    done
+    mkdir "$root/$name"
+    mv "$root/usr/bin" "$root/$name/bin"
+    mv "$root/usr/share/doc/torii" "$root/$name/doc"
+    mv "$root/lib/systemd/system" "$root/$name/systemd"
+    cp LICENSE "$root/$name/doc"
+    cp deploy/systemd/README.md "$root/$name/systemd"
+    tar --create --directory "$root" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner \
+        --use-compress-program="gzip --no-name $fast" --file "$out/$name.tar.gz" "$name"
+    rm -rf "$root"
+}
+
+# cargo-cyclonedx writes an SBOM next to the manifest of every binary in the workspace.
+write_sboms() {
+    .ci/tool cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --describe binaries --target "$target"
+    mv cli/torii_bin.cdx.json "$out/torii-linux-$arch.cdx.json"
+    mv zone/kube/torii-kube_bin.cdx.json "$out/torii-kube-linux-$arch.cdx.json"
+    rm chaos/chaos_bin.cdx.json
 }
 
 rm -rf "$out"
@@ -40,17 +66,23 @@ for arch in ${ARCH:-amd64 arm64}; do
         [ -z "${ARCH:-}" ] || exit 1
         continue
     fi
-    if [ "$target" = "$host" ]; then
-        "$cargo" build --locked --profile "$PROFILE" -p torii-cli --bin torii
-        binary=$target_dir/$profile_dir/torii
-    else
-        linker=CARGO_TARGET_$(echo "$target" | tr 'a-z-' 'A-Z_')_LINKER
-        env "$linker=${target%%-*}-linux-gnu-gcc" \
-            "$cargo" build --locked --profile "$PROFILE" -p torii-cli --bin torii --target "$target"
-        binary=$target_dir/$target/$profile_dir/torii
+    set -- --locked --profile "$profile"
+    if [ "$target" != "$host" ]; then
+        [ "$profile" != dev ] || continue
+        set -- "$@" --target "$target"
+        export "CARGO_TARGET_$(echo "$target" | tr 'a-z-' 'A-Z_')_LINKER=${target%%-*}-linux-gnu-gcc"
     fi
-    deploy/package/make.sh "$binary" "$arch" "$out"
-    deploy/package/sbom.py "$target" > "$out/torii-linux-$arch.cdx.json"
+    if [ "$profile" = dev ]; then
+        fast=--fast
+    else
+        fast=
+        "$cargo" build "$@" -p torii-cli -p torii-kube
+    fi
+    for package in torii-cli torii-kube; do
+        .ci/tool cargo-deb "$@" --no-build ${fast:+--fast --compress-type gz} --package "$package" --output "$out/"
+    done
+    write_archive
+    write_sboms
 done
 cd "$out"
 sha256sum -- * > SHA256SUMS

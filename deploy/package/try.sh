@@ -5,13 +5,12 @@
 # Usage: deploy/package/try.sh PACKAGE.deb
 #
 # Requires root, namespaces and overlayfs: the temporary root is an overlay on the host's root file system.
-# Exits with 0 on success, or with 77 (skipped) if a requirement is not met.
 set -eu
 package=$(realpath "$1")
 case ${2:-} in
 '')
-    [ "$(id -u)" = 0 ] || { echo 'installing a package requires root'; exit 77; }
-    unshare --mount --net --pid --fork true 2>/dev/null || { echo 'cannot create namespaces on this host'; exit 77; }
+    [ "$(id -u)" = 0 ] || { echo 'installing a package requires root'; exit 1; }
+    unshare --mount --net --pid --fork true 2>/dev/null || { echo 'cannot create namespaces on this host'; exit 1; }
     exec unshare --mount --net --pid --fork --kill-child "$0" "$package" inside
     ;;
 inside)
@@ -20,7 +19,7 @@ inside)
     mkdir "$work/upper" "$work/work" "$work/root"
     mount -t overlay overlay -o "lowerdir=/,upperdir=$work/upper,workdir=$work/work" "$work/root" 2>/dev/null || {
         echo 'cannot mount an overlay of the root file system on this host'
-        exit 77
+        exit 1
     }
     root=$work/root
     mount -t proc proc "$root/proc"

@@ -153,8 +153,8 @@ mod tests {
     /// Test hosts have all of these tools, so other tests would not notice a missing dependency.
     #[test]
     fn image_and_packages_depend_on_required_tools() {
-        for file in ["container/build.sh", "package/make.sh"] {
-            let path = format!("{}/../../deploy/{file}", env!("CARGO_MANIFEST_DIR"));
+        for file in ["deploy/container/build.sh", "cli/Cargo.toml"] {
+            let path = format!("{}/../../{file}", env!("CARGO_MANIFEST_DIR"));
             let script = std::fs::read_to_string(path).unwrap();
             for Tool { package, .. } in [NFT, IP] {
                 assert!(script.contains(package), "{file}: {package}");
