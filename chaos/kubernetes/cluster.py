@@ -39,7 +39,8 @@ class Clusters:
         self.dir.chmod(0o755)
         self.images = self.dir / "programs"
         self.images.mkdir()
-        conformance_programs = self.programs / "echo-basic", self.programs / "coredns"
+        # Only the `conformance` scenario needs these.
+        conformance_programs = filter(pathlib.Path.exists, [self.programs / "echo-basic", self.programs / "coredns"])
         for program in (
             bin_dir / "torii",
             bin_dir / "torii-kube",

@@ -5,7 +5,7 @@
 #
 #   BIN_DIR  Directory that contains `torii` and `torii-kube`, for example target/dist after
 #            `cargo build --profile dist -p torii-cli -p torii-kube`
-#   ENVOY    Path to the Envoy binary (not the Python wrapper script)
+#   ENVOY    Path to the Envoy 1.40.2 binary (not the Python wrapper script)
 #   TAG      Image tag (default: latest)
 #
 # Requires root and the Debian packages buildah and mmdebstrap. Set SUITE to use a Debian release other than the host's.

@@ -20,7 +20,7 @@ INFRA_NAMESPACE = "gateway-conformance-infra"
 
 
 def run(cluster):
-    documents = (cluster.programs / "conformance/base/manifests.yaml").read_text().split("\n---\n")
+    documents = (cluster.programs / "conformance.yaml").read_text().split("\n---\n")
     workloads = "\n---\n".join(
         document for document in documents if "apiVersion: gateway.networking.k8s.io/" not in document
     )

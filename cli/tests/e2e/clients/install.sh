@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the clients for `make test-clients` where possible: Debian packages (requires root), and Python libraries and
-# h2spec under target/tools. The test skips clients that are still missing.
+# h2spec under target/tools. The test fails if a client is still missing.
 set -eu
 cd "$(dirname "$0")"
 clients=$(cd ../../../.. && pwd)/target/tools/clients

@@ -1,0 +1,23 @@
+name: Set up
+description: Installs Rust and micromamba, and restores the caches.
+runs:
+  using: composite
+  steps:
+    # Pinned so that lints from a newer compiler are fixed in a separate change.
+    - shell: bash
+      run: |
+        rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt
+        echo RUSTUP_TOOLCHAIN=1.95.0 >> "$GITHUB_ENV"
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
+    # Compiled dependencies saved by .ci/dependencies.
+    - uses: actions/cache@v4
+      with:
+        path: ~/.cache/torii-ci
+        key: dependencies-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'common/workspace-hack/Cargo.toml', '.cargo/config.toml') }}
+    # Programs installed by .ci/tool and chaos/kubernetes/install.
+    - uses: actions/cache@v4
+      with:
+        path: ~/.cache/torii-tools
+        key: tools-${{ hashFiles('.ci/tool', 'chaos/kubernetes/install') }}

@@ -1,0 +1,44 @@
+# The suites that take too long for .ci/run, or whose result can change without a commit.
+name: Nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  suite:
+    name: make ${{ matrix.target }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        target:
+          # The oldest supported Envoy.
+          - test-all ENVOY_VERSION=1.40.0
+          - test-advisories
+          - test-clients
+          - test-complexity
+          - test-conformance
+          - test-helm
+          - test-load
+          - test-security
+          - chaos MINUTES=30
+          - chaos-mutants
+          - chaos-system MINUTES=5
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The Helm upgrade test installs the chart from an older commit first.
+          fetch-depth: 0
+      # For h2spec and the workloads of the Gateway API conformance suite.
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+      - uses: ./.github/actions/setup
+      - run: sudo .ci/install iproute2 iptables nftables nginx
+      - run: .ci/dependencies restore
+      # Some tests need root to set up their networks.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 make ${{ matrix.target }}
