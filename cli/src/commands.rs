@@ -45,5 +45,9 @@ fn connect(flags: &ConnectionFlags, terminal: Terminal) -> Result<RestClient, Fa
     for warning in &target.warnings {
         error::warn(warning, terminal);
     }
-    Ok(RestClient::new(&target)?.with_progress())
+    let client = RestClient::new(&target)?.with_progress();
+    Ok(match torii_client::context::node_cache_dir() {
+        Some(dir) => client.with_node_cache(&dir),
+        None => client,
+    })
 }

@@ -24,6 +24,7 @@ mod gateway;
 mod hostname_matrix;
 mod hostnames;
 mod https;
+mod hung_node;
 mod inspect;
 mod kds_disconnect;
 mod kuma_dataplanes;

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
-use http::header::ETAG;
-use serde::de::DeserializeOwned;
+use http::header::{HeaderValue, IF_MATCH};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use torii_api_types::batch::{AppliedBatch, AppliedDocument};
@@ -100,6 +99,20 @@ impl RestClient {
             .await
     }
 
+    /// Applies Kubernetes objects atomically.
+    ///
+    /// # Errors
+    /// Fails if an object is rejected or the control plane is unreachable.
+    pub async fn apply_objects(&self, items: &[Value]) -> Result<AppliedBatch, ClientError> {
+        let list = ObjectList {
+            api_version: "v1",
+            kind: "List",
+            items,
+        };
+        let request = HttpRequest::new(Method::PUT, "/torii/resources");
+        self.call(request.json(&list)?).await
+    }
+
     async fn put_batch(
         &self,
         path: &str,
@@ -121,7 +134,7 @@ impl RestClient {
     /// Fails if the revisions are no longer retained or the request fails.
     pub async fn changes(&self, revisions: &str) -> Result<BatchResponse, ClientError> {
         let path = format!("/torii/changes/{}", encode_segment(revisions));
-        decode_batch(&self.request(&HttpRequest::new(Method::GET, path)).await?)
+        decode_batch(&self.request(&HttpRequest::get(path)).await?)
     }
 
     /// Reverts the changes in `revisions` in one new revision. With `dry_run`, only reports what
@@ -133,11 +146,8 @@ impl RestClient {
     pub async fn undo(&self, revisions: &str, dry_run: bool) -> Result<BatchResponse, ClientError> {
         let query = if dry_run { "?dryRun=true" } else { "" };
         let path = format!("/torii/undo/{}{query}", encode_segment(revisions));
-        let request = HttpRequest {
-            // Changes that are already reverted are not reverted again.
-            idempotent: true,
-            ..HttpRequest::new(Method::POST, path)
-        };
+        // Changes that are already reverted are not reverted again.
+        let request = HttpRequest::idempotent_post(path);
         decode_batch(&self.request(&request).await?)
     }
 
@@ -172,13 +182,12 @@ impl RestClient {
             encode_segment(name)
         );
         let response = self
-            .request(&HttpRequest::new(Method::GET, self.with_read_options(path)))
+            .request(&HttpRequest::get(self.with_read_options(path)))
             .await?;
-        let etag = response
-            .headers
-            .get(ETAG)
-            .and_then(|etag| etag.to_str().ok());
-        Ok((decode(&response)?, etag.map(str::to_owned)))
+        Ok((
+            response.decode()?,
+            response.header("etag").map(str::to_owned),
+        ))
     }
 
     /// Replaces a resource if its `ETag` still matches `etag`.
@@ -198,11 +207,12 @@ impl RestClient {
             collection_path(kind, Some(mesh)),
             encode_segment(name)
         );
-        let request = HttpRequest {
-            body: Bytes::from(resource.to_string()),
-            if_match: etag,
-            ..HttpRequest::new(Method::PUT, path)
-        };
+        let mut request = HttpRequest::new(Method::PUT, path).json(resource)?;
+        if let Some(etag) = etag {
+            let etag = HeaderValue::try_from(etag);
+            let etag = etag.map_err(|error| ClientError::Request(error.to_string()))?;
+            request.headers.insert(IF_MATCH, etag);
+        }
         self.request(&request).await.map(drop)
     }
 
@@ -215,21 +225,42 @@ impl RestClient {
         kind: &Descriptor,
         mesh: Option<&str>,
     ) -> Result<Vec<Value>, ClientError> {
+        Ok(self.list_pages(kind, mesh).await?.0)
+    }
+
+    /// Lists all resources of a kind, and returns a revision from which to watch for changes.
+    ///
+    /// # Errors
+    /// Fails if a request fails.
+    pub async fn list_with_revision(
+        &self,
+        kind: &Descriptor,
+    ) -> Result<(Vec<Value>, u64), ClientError> {
+        // The first page's revision makes a watch replay the changes made while paging.
+        let (items, first_page) = self.list_pages(kind, None).await?;
+        Ok((items, first_page.revision()?))
+    }
+
+    /// Returns the items of all pages, and the response with the first page.
+    async fn list_pages(
+        &self,
+        kind: &Descriptor,
+        mesh: Option<&str>,
+    ) -> Result<(Vec<Value>, RestResponse), ClientError> {
         let path =
             self.with_read_options(format!("{}?size={PAGE_SIZE}", collection_path(kind, mesh)));
-        let mut items = Vec::new();
-        let mut offset: Option<String> = None;
-        loop {
-            let query = offset.as_deref().map(|offset| format!("&offset={offset}"));
-            let request =
-                HttpRequest::new(Method::GET, format!("{path}{}", query.unwrap_or_default()));
-            let page: ListPage = decode(&self.request(&request).await?)?;
+        let first_page = self.request(&HttpRequest::get(&path)).await?;
+        let ListPage {
+            mut items,
+            mut next,
+        } = first_page.decode()?;
+        while let Some(offset) = next.as_deref().and_then(next_offset) {
+            let request = HttpRequest::get(format!("{path}&offset={offset}"));
+            let page: ListPage = self.call(request).await?;
             items.extend(page.items);
-            offset = page.next.as_deref().and_then(next_offset);
-            if offset.is_none() {
-                return Ok(items);
-            }
+            next = page.next;
         }
+        Ok((items, first_page))
     }
 
     /// Deletes a resource and returns the revision of the deletion, if the control plane reports
@@ -251,8 +282,7 @@ impl RestClient {
         let response = self
             .request(&HttpRequest::new(Method::DELETE, path))
             .await?;
-        let header = response.headers.get("x-torii-revision");
-        Ok(header.and_then(|value| value.to_str().ok()?.parse().ok()))
+        Ok(response.revision().ok())
     }
 
     /// Issues a token. `kind` is `zone`, `dataplane` or `user` (control-plane-api §10.1).
@@ -260,21 +290,16 @@ impl RestClient {
     /// # Errors
     /// Fails if the request is rejected.
     pub async fn issue_token(&self, kind: &str, claims: &Value) -> Result<String, ClientError> {
-        let request = HttpRequest {
-            body: Bytes::from(claims.to_string()),
-            // Safe to retry because a token that was never delivered is harmless.
-            idempotent: true,
-            ..HttpRequest::new(Method::POST, format!("/tokens/{kind}"))
-        };
+        // Safe to retry because a token that was never delivered is harmless.
+        let request = HttpRequest::idempotent_post(format!("/tokens/{kind}")).json(claims)?;
         let response = self.request(&request).await?;
-        let token = String::from_utf8_lossy(&response.body).trim().to_owned();
+        let token = String::from_utf8_lossy(&response.http.body)
+            .trim()
+            .to_owned();
         if token.split('.').count() == 3 {
             Ok(token)
         } else {
-            Err(invalid_response(
-                &response,
-                "the response contains no token",
-            ))
+            Err(response.invalid("the response contains no token"))
         }
     }
 
@@ -285,9 +310,9 @@ impl RestClient {
     pub async fn status(&self) -> Result<Status, ClientError> {
         let request = HttpRequest {
             timeout: Duration::from_secs(10),
-            ..HttpRequest::new(Method::GET, "/torii/status")
+            ..HttpRequest::get("/torii/status")
         };
-        decode(&self.request(&request).await?)
+        self.call(request).await
     }
 
     /// Returns the zones to which the global control plane sends each Secret.
@@ -295,11 +320,7 @@ impl RestClient {
     /// # Errors
     /// Fails if the request is rejected, for example by a zone control plane.
     pub async fn secret_placements(&self) -> Result<Vec<SecretPlacement>, ClientError> {
-        decode(
-            &self
-                .request(&HttpRequest::new(Method::GET, "/torii/secrets"))
-                .await?,
-        )
+        self.call(HttpRequest::get("/torii/secrets")).await
     }
 
     /// Returns the Envoy configuration generated for a proxy.
@@ -316,7 +337,7 @@ impl RestClient {
             encode_segment(mesh),
             encode_segment(name)
         );
-        decode(&self.request(&HttpRequest::new(Method::GET, path)).await?)
+        self.call(HttpRequest::get(path)).await
     }
 
     /// Explains how a gateway handles a request. On the global control plane, `zone` selects among
@@ -333,7 +354,8 @@ impl RestClient {
             Some(zone) => format!("/torii/explain?zone={}", encode_segment(zone)),
             None => "/torii/explain".to_owned(),
         };
-        self.post_query(&path, query).await
+        self.call(HttpRequest::idempotent_post(path).json(query)?)
+            .await
     }
 
     /// Explains how a sidecar handles an outbound request from its application.
@@ -344,25 +366,8 @@ impl RestClient {
         &self,
         query: &OutboundQuery,
     ) -> Result<OutboundExplanation, ClientError> {
-        self.post_query("/torii/explain/client", query).await
-    }
-
-    /// Sends a read-only query as a POST request.
-    async fn post_query<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        query: &impl Serialize,
-    ) -> Result<T, ClientError> {
-        let body = serde_json::to_vec(query).map_err(|error| ClientError::InvalidResponse {
-            address: String::new(),
-            reason: error.to_string(),
-        })?;
-        let request = HttpRequest {
-            body: Bytes::from(body),
-            idempotent: true,
-            ..HttpRequest::new(Method::POST, path)
-        };
-        decode(&self.request(&request).await?)
+        let request = HttpRequest::idempotent_post("/torii/explain/client");
+        self.call(request.json(query)?).await
     }
 
     /// Makes a zone forget its previous global control plane and sync from the one it is now
@@ -371,12 +376,18 @@ impl RestClient {
     /// # Errors
     /// Fails if the request is rejected, for example by a global control plane.
     pub async fn accept_global(&self) -> Result<(), ClientError> {
-        let request = HttpRequest {
-            idempotent: true,
-            ..HttpRequest::new(Method::POST, "/torii/accept-global")
-        };
+        let request = HttpRequest::idempotent_post("/torii/accept-global");
         self.request(&request).await.map(drop)
     }
+}
+
+/// A Kubernetes `List`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ObjectList<'a> {
+    api_version: &'static str,
+    kind: &'static str,
+    items: &'a [Value],
 }
 
 #[derive(Deserialize)]
@@ -408,7 +419,7 @@ fn collection_path(kind: &Descriptor, mesh: Option<&str>) -> String {
 
 /// Decodes the response to a batch request.
 fn decode_batch(response: &RestResponse) -> Result<BatchResponse, ClientError> {
-    let applied: AppliedBatch = decode(response)?;
+    let applied: AppliedBatch = response.decode()?;
     Ok(BatchResponse {
         revision: applied.revision.0,
         outcomes: applied
@@ -434,18 +445,6 @@ fn to_document_outcome(document: AppliedDocument) -> DocumentOutcome {
         outcome: outcome.to_owned(),
         before: document.before,
         after: document.after,
-    }
-}
-
-pub(super) fn decode<T: DeserializeOwned>(response: &RestResponse) -> Result<T, ClientError> {
-    serde_json::from_slice(&response.body)
-        .map_err(|error| invalid_response(response, &error.to_string()))
-}
-
-fn invalid_response(response: &RestResponse, reason: &str) -> ClientError {
-    ClientError::InvalidResponse {
-        address: response.address.clone(),
-        reason: reason.to_owned(),
     }
 }
 

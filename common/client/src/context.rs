@@ -14,6 +14,6 @@ mod tests;
 
 pub use env::without_empty_variables;
 pub use file::{Context, ContextError, ContextFile};
-pub use flags::{ConnectionFlags, OverriddenFlags};
+pub use flags::{ConnectionFlags, OverriddenFlags, node_cache_dir};
 pub use secret::RedactedString;
 pub use target::{ContextOrigin, ControlPlaneTarget};

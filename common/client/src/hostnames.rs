@@ -1,9 +1,7 @@
 //! REST call for mesh hostnames.
 
-use http::Method;
 use torii_api_types::hostnames::HostnameList;
 
-use super::api::decode;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
@@ -13,6 +11,6 @@ impl RestClient {
     /// Fails if the request fails.
     pub async fn hostnames(&self) -> Result<HostnameList, ClientError> {
         let path = self.with_read_options("/torii/hostnames".to_owned());
-        decode(&self.request(&HttpRequest::new(Method::GET, path)).await?)
+        self.call(HttpRequest::get(path)).await
     }
 }

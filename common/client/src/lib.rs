@@ -7,15 +7,20 @@
 mod api;
 pub mod context;
 mod error;
+mod fixed_name;
 mod hostnames;
+mod json_lines;
 mod maintenance;
 mod members;
-mod ndjson;
+mod nodes;
 mod problem;
 mod propagation;
+mod proxy;
+mod request;
 mod rest;
 mod retry;
 pub mod sanitize;
+mod standby;
 mod tokens;
 mod transport;
 mod trust_bundle;
@@ -26,10 +31,10 @@ mod tests;
 
 pub use api::{BatchResponse, DocumentOutcome};
 pub use error::ClientError;
-pub use problem::{InvalidParameter, ProblemDetails};
+pub use problem::{InvalidParameter, ProblemDetails, with_token_flag_hint};
+pub use proxy::ProxyVariables;
+pub use request::HttpRequest;
 pub use rest::RestClient;
-
-pub use problem::with_token_flag_hint;
 pub use transport::{
-    HttpRequest, HttpTransport, TransportError, root_cause, tcp_connector, tls_config,
+    ConnectVia, HttpResponse, HttpTransport, TransportError, direct_client, root_cause, tls_config,
 };

@@ -1,8 +1,6 @@
 //! REST calls for global control plane membership.
 
-use bytes::Bytes;
 use http::Method;
-use serde::Serialize;
 use torii_api_types::members::{
     JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberList,
     RemoveMemberResponse,
@@ -10,7 +8,6 @@ use torii_api_types::members::{
 
 use torii_resource::http_path::encode_segment;
 
-use super::api::decode;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
@@ -19,11 +16,7 @@ impl RestClient {
     /// # Errors
     /// Fails if no node is reachable.
     pub async fn members(&self) -> Result<MemberList, ClientError> {
-        decode(
-            &self
-                .request(&HttpRequest::new(Method::GET, "/torii/members"))
-                .await?,
-        )
+        self.call(HttpRequest::get("/torii/members")).await
     }
 
     /// Issues a join token for a new member.
@@ -34,11 +27,8 @@ impl RestClient {
         &self,
         request: &JoinTokenRequest,
     ) -> Result<JoinTokenResponse, ClientError> {
-        decode(
-            &self
-                .request(&idempotent_post("/torii/members", request)?)
-                .await?,
-        )
+        self.call(HttpRequest::idempotent_post("/torii/members").json(request)?)
+            .await
     }
 
     /// Redeems a join token and returns the contents of the new member's directory.
@@ -46,11 +36,8 @@ impl RestClient {
     /// # Errors
     /// Fails if the token is invalid or no node is reachable.
     pub async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, ClientError> {
-        decode(
-            &self
-                .request(&idempotent_post("/torii/members/join", request)?)
-                .await?,
-        )
+        self.call(HttpRequest::idempotent_post("/torii/members/join").json(request)?)
+            .await
     }
 
     /// Removes a member from the cluster. The response may contain warnings.
@@ -63,7 +50,7 @@ impl RestClient {
             .request(&HttpRequest::new(Method::DELETE, path))
             .await?;
         // A retried deletion may get a 404 response; see `RestClient::request_with_locations`.
-        Ok(decode(&response).unwrap_or_default())
+        Ok(response.decode().unwrap_or_default())
     }
 
     /// Transfers leadership to a member.
@@ -72,7 +59,9 @@ impl RestClient {
     /// Fails if the member does not exist or cannot become leader now.
     pub async fn transfer_leadership(&self, name: &str) -> Result<(), ClientError> {
         let path = format!("/torii/members/{}/transfer-leader", encode_segment(name));
-        self.request(&idempotent_post(&path, &())?).await.map(drop)
+        self.request(&HttpRequest::idempotent_post(path))
+            .await
+            .map(drop)
     }
 
     /// Allows a Kuma zone to take over the name of a former Torii zone.
@@ -81,20 +70,8 @@ impl RestClient {
     /// Fails if the zone does not exist.
     pub async fn accept_kuma_zone(&self, zone: &str) -> Result<(), ClientError> {
         let path = format!("/torii/zones/{}/kuma", encode_segment(zone));
-        self.request(&idempotent_post(&path, &())?).await.map(drop)
+        self.request(&HttpRequest::idempotent_post(path))
+            .await
+            .map(drop)
     }
-}
-
-/// Builds an idempotent JSON POST request. Use it only where repeating the request has no further
-/// effect.
-pub(super) fn idempotent_post(
-    path: &str,
-    body: &impl Serialize,
-) -> Result<HttpRequest, ClientError> {
-    let body = serde_json::to_vec(body).map_err(|error| ClientError::Request(error.to_string()))?;
-    Ok(HttpRequest {
-        body: Bytes::from(body),
-        idempotent: true,
-        ..HttpRequest::new(Method::POST, path)
-    })
 }

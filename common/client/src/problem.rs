@@ -63,11 +63,11 @@ impl ProblemDetails {
             Ok(document) => Self {
                 status,
                 title: document.title,
-                detail: adapt_message(if document.detail.is_empty() {
+                detail: if document.detail.is_empty() {
                     document.details
                 } else {
                     document.detail
-                }),
+                },
                 parameters: document
                     .invalid_parameters
                     .into_iter()
@@ -103,6 +103,24 @@ impl ProblemDetails {
         self.detail == PAGE_NOT_FOUND
     }
 
+    /// Returns each invalid field with its reason, or else the detail or the title, in the server's
+    /// words.
+    pub fn summary(&self) -> String {
+        if self.parameters.is_empty() {
+            let text = match self.detail.trim() {
+                "" => &self.title,
+                detail => detail,
+            };
+            return text.to_owned();
+        }
+        let describe = |invalid: &InvalidParameter| match invalid.field.as_str() {
+            "" => invalid.reason.clone(),
+            field => format!("{field}: {}", invalid.reason),
+        };
+        let fields: Vec<String> = self.parameters.iter().map(describe).collect();
+        fields.join("; ")
+    }
+
     /// Returns one human-readable line per invalid field.
     pub fn lines(&self) -> Vec<String> {
         self.parameters.iter().map(ToString::to_string).collect()
@@ -117,7 +135,7 @@ impl ParameterDocument {
         parts.extend(self.resource);
         InvalidParameter {
             field: self.field,
-            reason: adapt_message(self.reason),
+            reason: self.reason,
             location: parts.join(": "),
         }
     }
@@ -125,7 +143,8 @@ impl ParameterDocument {
 
 impl fmt::Display for InvalidParameter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [&self.location, &self.field, &self.reason];
+        let reason = adapt_message(&self.reason);
+        let parts = [&self.location, &self.field, &reason];
         let parts: Vec<&str> = parts
             .into_iter()
             .filter(|part| !part.is_empty())
@@ -147,7 +166,7 @@ impl fmt::Display for ProblemDetails {
         }
         f.write_str(&self.title)?;
         if !self.detail.is_empty() {
-            write!(f, ": {}", self.detail)?;
+            write!(f, ": {}", adapt_message(&self.detail))?;
         }
         Ok(())
     }
@@ -155,7 +174,7 @@ impl fmt::Display for ProblemDetails {
 
 /// Rewrites messages that the control plane words for `kumactl` so that they refer to `torii`
 /// flags. The server cannot change them because compatibility tests match them exactly.
-fn adapt_message(message: String) -> String {
+fn adapt_message(message: &str) -> String {
     let advice = if message.contains(READ_ONLY_ON_GLOBAL.trim_end()) {
         "this resource is zone-scoped; apply it with --context ZONE"
     } else if message.contains(READ_ONLY_ON_ZONE.trim_end()) {
@@ -165,7 +184,7 @@ fn adapt_message(message: String) -> String {
             "{message}; if the nodes are permanently lost, run `torii global snapshot save FILE --stale` to back up this node's data for a new cluster"
         );
     } else {
-        return with_token_flag_hint(&message, "--token-file");
+        return with_token_flag_hint(message, "--token-file");
     };
     advice.to_owned()
 }
@@ -186,9 +205,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn summary_lists_invalid_fields_without_cli_advice() {
+        let summary = |body: &str| {
+            ProblemDetails::parse(400, body.as_bytes(), |_, _| String::new()).summary()
+        };
+        let body = r#"{"title":"Could not","detail":"not valid","invalid_parameters":[
+            {"field":"spec.conf","reason":"cannot be empty","document":0},{"reason":"too large"}]}"#;
+        assert_eq!(summary(body), "spec.conf: cannot be empty; too large");
+        let body = serde_json::json!({"title": "Could not", "detail": READ_ONLY_ON_ZONE});
+        assert_eq!(summary(&body.to_string()), READ_ONLY_ON_ZONE.trim());
+        assert_eq!(summary(""), "400 Bad Request");
+    }
+
+    #[test]
     fn missing_token_error_names_flag() {
         let kind = TokenKind::User;
-        let message = adapt_message(TokenError::Missing { kind }.client_message());
+        let message = adapt_message(&TokenError::Missing { kind }.client_message());
         assert!(
             message.ends_with("pass the token file with --token-file"),
             "{message}"

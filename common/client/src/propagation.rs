@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use http::Method;
-use http_body_util::BodyExt as _;
 use torii_api_types::status::PropagationStatus;
 
-use super::ndjson::NdjsonReader;
-use super::{ClientError, HttpRequest, RestClient};
+use super::json_lines::JsonLines;
+use super::{ClientError, RestClient};
 
 /// How long the server may take beyond the requested timeout.
 const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
@@ -37,47 +35,28 @@ impl RestClient {
                 return Ok(last);
             }
             let milliseconds = remaining.as_millis().max(1);
-            let request = HttpRequest::new(
-                Method::GET,
-                format!("/torii/propagation/{revision}?timeout={milliseconds}ms"),
-            );
-            let (address, response) = match self.open_stream(&request).await {
+            let path = format!("/torii/propagation/{revision}?timeout={milliseconds}ms");
+            let mut lines = match JsonLines::open(self, path).await {
                 Err(ClientError::Unreachable(_)) => {
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
                 opened => opened?,
             };
-            let mut body = response.into_body();
-            let mut lines = NdjsonReader::default();
             loop {
                 let limit = deadline.saturating_duration_since(Instant::now()) + TIMEOUT_GRACE;
-                let frame = match tokio::time::timeout(limit, body.frame()).await {
-                    Err(_) => return Ok(last),
-                    Ok(None | Some(Err(_))) => break,
-                    Ok(Some(Ok(frame))) => frame,
+                let next = lines.next::<PropagationStatus>();
+                let Ok(next) = tokio::time::timeout(limit, next).await else {
+                    return Ok(last);
                 };
-                let Some(data) = frame.data_ref() else {
-                    continue;
-                };
-                for line in lines.push(data) {
-                    let status = parse_status(&line, &address)?;
-                    let stop = on_status(&status) || status.done;
-                    last = Some(status);
-                    if stop {
-                        return Ok(last);
-                    }
+                let Some(status) = next? else { break };
+                if on_status(&status) || status.done {
+                    return Ok(Some(status));
                 }
+                last = Some(status);
             }
-            // The stream ended early because the node stopped or crashed. Resume on another node.
+            // The node stopped or hung. Resume on another node.
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }
-}
-
-fn parse_status(line: &[u8], address: &str) -> Result<PropagationStatus, ClientError> {
-    serde_json::from_slice(line).map_err(|error| ClientError::InvalidResponse {
-        address: address.to_owned(),
-        reason: error.to_string(),
-    })
 }

@@ -1,34 +1,34 @@
 //! Sends requests to a control plane, with retries and failover between its nodes.
 
 use std::io::Write as _;
-use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http::{HeaderMap, Response, Uri};
-use http_body_util::{BodyExt as _, Limited};
-use hyper::body::Incoming;
+use http::{HeaderValue, Method, StatusCode};
+use serde::de::DeserializeOwned;
 
 use crate::context::{ControlPlaneTarget, RedactedString};
 use crate::sanitize;
 
+use super::nodes::{CHECK_GRACE, NodeSet};
 use super::retry::Attempt;
 use super::trust_bundle::TrustBundleUpdater;
-use super::{ClientError, HttpRequest, HttpTransport, ProblemDetails, TransportError};
+use super::{
+    ClientError, ConnectVia, HttpRequest, HttpResponse, HttpTransport, ProblemDetails,
+    ProxyVariables, TransportError,
+};
 
-/// Maximum response size, in bytes.
-const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// Delay before reporting on standard error that a request is still pending.
 const SLOW_REQUEST_THRESHOLD: Duration = Duration::from_secs(3);
 /// Delay between rounds of attempts on all nodes.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A client for the REST API of one control plane.
+/// A client for the REST API of one control plane. Clones share their connections and remember the
+/// node that answered last.
 #[derive(Clone, Debug)]
 pub struct RestClient {
-    transport: HttpTransport,
-    addresses: Vec<Uri>,
+    pub(super) nodes: Arc<NodeSet>,
     token: Option<RedactedString>,
     retry_timeout: Duration,
     /// Revision at which to read resources.
@@ -37,38 +37,69 @@ pub struct RestClient {
     stale: bool,
     /// Report slow requests on standard error.
     report_slow: bool,
+    /// Ask a zone to acknowledge writes before its standby has them.
+    skip_replica_wait: bool,
     trust_bundle_updater: Option<TrustBundleUpdater>,
 }
 
-/// A response with status below 400, or an error status that counts as success.
+/// The final response to a request.
 #[derive(Debug)]
 pub(super) struct RestResponse {
+    /// Index and URL of the node that responded.
+    pub(super) node: usize,
     pub(super) address: String,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Bytes,
-}
-
-struct StreamingResponse {
-    address: String,
-    response: Response<Incoming>,
+    pub(super) http: HttpResponse,
     /// Whether an earlier attempt may already have been applied.
     may_have_applied: bool,
 }
 
+impl RestResponse {
+    /// Decodes the JSON body.
+    pub(super) fn decode<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
+        serde_json::from_slice(&self.http.body).map_err(|error| self.invalid(error))
+    }
+
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        self.http.headers.get(name)?.to_str().ok()
+    }
+
+    /// Returns the store revision that the response reflects.
+    pub(super) fn revision(&self) -> Result<u64, ClientError> {
+        let revision = self.header("x-torii-revision");
+        let revision = revision.and_then(|revision| revision.parse().ok());
+        revision.ok_or_else(|| self.invalid("the response has no revision header"))
+    }
+
+    pub(super) fn invalid(&self, reason: impl std::fmt::Display) -> ClientError {
+        ClientError::InvalidResponse {
+            address: self.address.clone(),
+            reason: reason.to_string(),
+        }
+    }
+}
+
 impl RestClient {
-    /// Creates a client without connecting.
+    /// Creates a client that honors `HTTPS_PROXY` and `NO_PROXY`, without connecting.
     ///
     /// # Errors
-    /// Fails if the CA certificate is invalid.
+    /// Fails if the CA certificate or the proxy URL is invalid.
     pub fn new(target: &ControlPlaneTarget) -> Result<Self, ClientError> {
+        Self::via(target, &ConnectVia::Proxy(ProxyVariables::from_env()))
+    }
+
+    /// Creates a client that connects as specified by `via`.
+    ///
+    /// # Errors
+    /// Fails if the CA certificate or the proxy URL is invalid.
+    pub fn via(target: &ControlPlaneTarget, via: &ConnectVia) -> Result<Self, ClientError> {
         Ok(Self {
-            transport: HttpTransport::new(&target.ca)?,
-            addresses: target.addresses.clone(),
+            nodes: Arc::new(NodeSet::new(target, via)?),
             token: target.token.clone(),
             retry_timeout: Duration::from_secs(15),
             revision: None,
             stale: false,
             report_slow: false,
+            skip_replica_wait: false,
             trust_bundle_updater: target.origin.clone().map(TrustBundleUpdater::new),
         })
     }
@@ -84,6 +115,22 @@ impl RestClient {
     #[must_use]
     pub fn with_progress(mut self) -> Self {
         self.report_slow = true;
+        self
+    }
+
+    /// Remembers the node that answered in a file in `dir`, so that later processes try it first.
+    /// The directory may be missing or unwritable.
+    #[must_use]
+    pub fn with_node_cache(self, dir: &Path) -> Self {
+        self.nodes.cache_in(dir);
+        self
+    }
+
+    /// Asks a zone to acknowledge writes before its standby has them (`Prefer: wait=0`). Only for
+    /// callers that write everything again after a failover.
+    #[must_use]
+    pub fn without_replica_wait(mut self) -> Self {
+        self.skip_replica_wait = true;
         self
     }
 
@@ -126,50 +173,12 @@ impl RestClient {
         path
     }
 
-    /// Sends a request and reads the whole response, converting error statuses to errors. `locate`
-    /// maps a field of a document in the body to its source location.
-    pub(super) async fn request_with_locations(
+    /// Sends a request and decodes its JSON response.
+    pub(super) async fn call<T: DeserializeOwned>(
         &self,
-        request: &HttpRequest,
-        locate: impl Fn(usize, &str) -> String,
-    ) -> Result<RestResponse, ClientError> {
-        let StreamingResponse {
-            address,
-            response,
-            may_have_applied,
-        } = self.send_with_progress(request).await?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES)
-            .collect()
-            .await
-            .map_err(|error| {
-                let reason = error.to_string();
-                let address = address.clone();
-                if request.idempotent {
-                    ClientError::InvalidResponse { address, reason }
-                } else {
-                    ClientError::OutcomeUnknown { address, reason }
-                }
-            })?
-            .to_bytes();
-        if head.status.as_u16() >= 400 {
-            // A 404 on a retried DELETE means that the first attempt succeeded.
-            let problem = ProblemDetails::parse(head.status.as_u16(), &body, locate);
-            if !(may_have_applied
-                && problem.status == 404
-                && request.method == http::Method::DELETE)
-            {
-                return Err(ClientError::Rejected(Box::new(problem)));
-            }
-        }
-        if let Some(updater) = &self.trust_bundle_updater {
-            updater.on_response(self, &head.headers).await;
-        }
-        Ok(RestResponse {
-            address,
-            headers: head.headers,
-            body,
-        })
+        request: HttpRequest,
+    ) -> Result<T, ClientError> {
+        self.request(&request).await?.decode()
     }
 
     /// Like [`request_with_locations`](Self::request_with_locations), without source locations.
@@ -178,44 +187,62 @@ impl RestClient {
             .await
     }
 
-    /// Sends a request and returns the node's address and the streaming response.
-    pub(super) async fn open_stream(
+    /// Sends a request and converts an unsuccessful status to an error. `locate` maps a field of a
+    /// document in the body to its source location.
+    pub(super) async fn request_with_locations(
         &self,
         request: &HttpRequest,
-    ) -> Result<(String, Response<Incoming>), ClientError> {
-        let streaming = self.send_with_progress(request).await?;
-        let status = streaming.response.status().as_u16();
-        if status < 400 {
-            return Ok((streaming.address, streaming.response));
+        locate: impl Fn(usize, &str) -> String,
+    ) -> Result<RestResponse, ClientError> {
+        request.check_path()?;
+        let response = self.send_with_progress(&self.with_headers(request)).await?;
+        let status = response.http.status;
+        if status.is_redirection() {
+            return Err(response.invalid(format!("{status}, and redirects are not followed")));
         }
-        let body = Limited::new(streaming.response.into_body(), MAX_RESPONSE_BYTES)
-            .collect()
-            .await;
-        let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-        Err(ClientError::Rejected(Box::new(ProblemDetails::parse(
-            status,
-            &body,
-            |_, _| String::new(),
-        ))))
+        // A 404 on a retried DELETE means that the first attempt succeeded.
+        let is_deleted = response.may_have_applied
+            && status == StatusCode::NOT_FOUND
+            && request.method == Method::DELETE;
+        if !status.is_success() && !is_deleted {
+            let problem = ProblemDetails::parse(status.as_u16(), &response.http.body, locate);
+            return Err(ClientError::Rejected(Box::new(problem)));
+        }
+        if let Some(updater) = &self.trust_bundle_updater {
+            updater.on_response(self, &response.http.headers).await;
+        }
+        Ok(response)
     }
 
-    async fn send_with_progress(
-        &self,
-        request: &HttpRequest,
-    ) -> Result<StreamingResponse, ClientError> {
-        if !self.report_slow {
-            return self.send_with_retries(request, |_| {}).await;
+    /// Returns `request` with the headers that must be the same in every attempt.
+    fn with_headers(&self, request: &HttpRequest) -> HttpRequest {
+        let mut request = request.clone();
+        // The store retains a limited number of keys, so do not use one up without a retry.
+        let may_retry = self.nodes.transports.len() > 1 || !self.retry_timeout.is_zero();
+        if may_retry
+            && request.takes_idempotency_key()
+            && let Ok(key) = HeaderValue::try_from(uuid::Uuid::new_v4().to_string())
+        {
+            request.headers.insert("idempotency-key", key);
         }
+        if self.skip_replica_wait {
+            let preference = HeaderValue::from_static("wait=0");
+            request.headers.insert("prefer", preference);
+        }
+        request
+    }
+
+    async fn send_with_progress(&self, request: &HttpRequest) -> Result<RestResponse, ClientError> {
         let last_failure = Mutex::new(None);
-        let mut response =
-            pin!(self.send_with_retries(request, |reason| *lock(&last_failure) = Some(reason)));
+        let on_failure = |reason: &str| *lock(&last_failure) = Some(format!(" ({reason})"));
+        // Boxed to keep the futures of all callers small.
+        let mut response = Box::pin(self.send_with_retries(request, on_failure));
         tokio::select! {
             response = &mut response => return response,
-            () = tokio::time::sleep(SLOW_REQUEST_THRESHOLD) => {}
+            () = tokio::time::sleep(SLOW_REQUEST_THRESHOLD), if self.report_slow => {}
         }
-        let reason = lock(&last_failure).take();
-        let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
-        let nodes: Vec<String> = self.addresses.iter().map(format_address).collect();
+        let reason = lock(&last_failure).take().unwrap_or_default();
+        let nodes = Vec::from_iter(self.nodes.transports.iter().map(HttpTransport::address));
         let notice = format!("waiting for {}{reason} …", nodes.join(", "));
         let _ = writeln!(std::io::stderr().lock(), "{}", sanitize::lines(&notice));
         response.await
@@ -226,78 +253,101 @@ impl RestClient {
     async fn send_with_retries(
         &self,
         request: &HttpRequest,
-        on_failure: impl Fn(String),
-    ) -> Result<StreamingResponse, ClientError> {
+        on_failure: impl Fn(&str),
+    ) -> Result<RestResponse, ClientError> {
         let deadline = Instant::now() + self.retry_timeout;
+        let mut grace = CHECK_GRACE;
         let mut may_have_applied = false;
+        // The error to return if a write was interrupted and no later attempt got a final response.
+        let mut unknown_outcome = None;
         loop {
-            let mut errors = Vec::new();
+            let (mut tried, mut errors) = (Vec::new(), Vec::new());
             let mut retry = false;
             let mut last_response = None;
-            for base in &self.addresses {
-                let address = format_address(base);
-                let outcome = self
-                    .transport
-                    .send(base, request, self.token.as_ref())
-                    .await;
+            while let Some(node) = self.nodes.next_untried(&tried) {
+                tried.push(node);
+                let address = self.nodes.transports[node].address().to_owned();
+                let outcome = self.attempt(node, request, &mut grace).await;
                 let attempt = match &outcome {
-                    Ok(response) => Attempt::from_status(response.status().as_u16()),
+                    Ok(http) => Attempt::from_status(http.status.as_u16()),
                     Err(error) => Attempt::from_error(error),
                 };
-                if !attempt.can_retry(request.idempotent) {
-                    return into_final_response(address, outcome, may_have_applied);
+                let is_final = !attempt.can_retry(request.idempotent);
+                match outcome {
+                    Ok(http) => {
+                        let response = RestResponse {
+                            node,
+                            address,
+                            http,
+                            may_have_applied,
+                        };
+                        if is_final {
+                            self.nodes.prefer(node);
+                            return Ok(response);
+                        }
+                        on_failure(&format!(
+                            "{} returned {}",
+                            response.address, response.http.status
+                        ));
+                        last_response = Some(response);
+                    }
+                    Err(error @ TransportError::TooLarge(_)) => {
+                        let reason = error.to_string();
+                        return Err(ClientError::InvalidResponse { address, reason });
+                    }
+                    Err(error) => {
+                        let failure = format!("{address}: {error}");
+                        on_failure(&failure);
+                        errors.push(failure);
+                        let reason = error.to_string();
+                        let unknown = ClientError::OutcomeUnknown { address, reason };
+                        if is_final {
+                            return Err(unknown);
+                        }
+                        if attempt.may_have_applied() && request.takes_idempotency_key() {
+                            unknown_outcome = Some(unknown);
+                        }
+                    }
                 }
                 may_have_applied |= attempt.may_have_applied();
                 retry |= attempt.is_transient();
-                match outcome {
-                    Ok(response) => {
-                        on_failure(format!("{address} returned {}", response.status()));
-                        last_response = Some((address, response));
-                    }
-                    Err(error) => {
-                        on_failure(format!("{address}: {}", error.reason()));
-                        errors.push(format!("{address}: {}", error.reason()));
-                    }
-                }
             }
-            if retry && Instant::now() < deadline {
-                tokio::time::sleep(RETRY_DELAY).await;
-                continue;
+            if !retry || Instant::now() >= deadline {
+                return match (last_response, unknown_outcome) {
+                    (_, Some(unknown)) => Err(unknown),
+                    (Some(response), None) => Ok(response),
+                    (None, None) => Err(ClientError::Unreachable(errors)),
+                };
             }
-            return match last_response {
-                Some((address, response)) => Ok(StreamingResponse {
-                    address,
-                    response,
-                    may_have_applied,
-                }),
-                None => Err(ClientError::Unreachable(errors)),
-            };
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
-}
 
-fn into_final_response(
-    address: String,
-    outcome: Result<Response<Incoming>, TransportError>,
-    may_have_applied: bool,
-) -> Result<StreamingResponse, ClientError> {
-    match outcome {
-        Ok(response) => Ok(StreamingResponse {
-            address,
-            response,
-            may_have_applied,
-        }),
-        Err(error) => Err(ClientError::OutcomeUnknown {
-            address,
-            reason: error.reason().to_owned(),
-        }),
+    /// Sends a request to one node, and gives up early if the node hangs. `grace` is how long the
+    /// node has to answer a health check.
+    async fn attempt(
+        &self,
+        node: usize,
+        request: &HttpRequest,
+        grace: &mut Duration,
+    ) -> Result<HttpResponse, TransportError> {
+        // Once sent to a hung node, a POST could not be resent, or would be applied late, and a
+        // DELETE could no longer report a missing resource.
+        if matches!(request.method, Method::POST | Method::DELETE) {
+            self.nodes.check_before_sending(node, *grace).await?;
+        }
+        tokio::select! {
+            biased;
+            outcome = self.nodes.transports[node].send(request, self.token.as_ref()) => outcome,
+            reason = self.nodes.wait_until_hung(node, *grace), if request.idempotent => {
+                // If the request itself stalls each node that gets it, it must still finish.
+                *grace = grace.saturating_mul(2);
+                Err(TransportError::Interrupted(reason))
+            }
+        }
     }
 }
 
 fn lock(last_failure: &Mutex<Option<String>>) -> MutexGuard<'_, Option<String>> {
     last_failure.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn format_address(base: &Uri) -> String {
-    base.to_string().trim_end_matches('/').to_owned()
 }

@@ -30,6 +30,7 @@ impl Attempt {
         match error {
             TransportError::NotSent(_) => Self::NotSent,
             TransportError::Interrupted(_) => Self::Interrupted,
+            TransportError::TooLarge(_) => Self::Completed,
         }
     }
 

@@ -7,14 +7,13 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use torii_api_types::watch::{WatchChange, WatchEvent};
 use torii_resource::{Revision, registry};
-use tower::ServiceExt as _;
 
 use crate::context::{ControlPlaneTarget, RedactedString};
 use torii_testing::stub_server::{StubReply, StubServer, unreachable_url};
 
 use super::*;
 
-fn client(addresses: &[String]) -> RestClient {
+pub(crate) fn client(addresses: &[String]) -> RestClient {
     let target = ControlPlaneTarget {
         addresses: addresses
             .iter()
@@ -38,7 +37,7 @@ fn applied(revision: u64) -> StubReply {
     )
 }
 
-fn mesh() -> &'static torii_resource::Descriptor {
+pub(crate) fn mesh() -> &'static torii_resource::Descriptor {
     &registry::by_name("Mesh").unwrap().descriptor
 }
 
@@ -85,24 +84,36 @@ async fn unreachable_error_lists_every_address() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
-async fn connections_enable_tcp_keepalive() {
-    let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("http://{}", node.local_addr().unwrap());
-    let stream = tcp_connector()
-        .oneshot(address.parse().unwrap())
-        .await
-        .unwrap();
-    let port = stream.inner().local_addr().unwrap().port();
-    let connections = std::fs::read_to_string("/proc/self/net/tcp").unwrap();
-    let connections = connections
-        .lines()
-        .map(|line| Vec::from_iter(line.split_whitespace()));
-    let mut matching = connections.filter(|fields| fields[1].ends_with(&format!(":{port:04X}")));
-    // Timer 2 is the kernel's keepalive timer.
-    let timer = matching.next().unwrap()[5];
-    assert!(timer.starts_with("02:"), "{timer}");
+async fn redirect_is_an_error_and_is_not_followed() {
+    let other = StubServer::http(&[applied(1)]).await;
+    let location = format!("{}/meshes/a", other.url());
+    let redirect = move || std::future::ready(axum::response::Redirect::temporary(&location));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = client(&[format!("http://{}", listener.local_addr().unwrap())]);
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(redirect)).into_future());
+    let error = client.delete(mesh(), "", "a").await.unwrap_err();
+    assert!(error.to_string().contains("307"), "{error}");
+    assert!(other.requests().is_empty());
+}
+
+#[tokio::test]
+async fn dot_segment_does_not_select_parent_resource() {
+    let node = StubServer::http(&[StubReply::respond(200, "{}")]).await;
+    let secret = &registry::by_name("Secret").unwrap().descriptor;
+    for (mesh, name) in [("default", ".."), ("default", "."), ("..", "a")] {
+        let deleted = client(&[node.url()]).delete(secret, mesh, name).await;
+        assert!(matches!(deleted, Err(ClientError::Request(_))), "{name}");
+    }
+    assert!(node.requests().is_empty());
+}
+
+#[tokio::test]
+async fn interrupted_write_has_unknown_outcome_if_no_node_responds() {
+    let node = StubServer::http(&[StubReply::Disconnect]).await;
+    let client = client(&[node.url(), unreachable_url().await]).with_retry_timeout(Duration::ZERO);
+    let applied = client.apply("x".to_owned(), |_, _| String::new()).await;
+    assert!(applied.unwrap_err().may_have_applied());
 }
 
 #[tokio::test]
@@ -218,7 +229,7 @@ async fn reads_include_revision_and_consistency() {
     let client = client(&[node.url()]).at_revision(Some(7)).stale(true);
     client.get(mesh(), "", "a").await.unwrap();
     client.list(mesh(), None).await.unwrap();
-    client.save_backup(&mut Vec::new()).await.unwrap();
+    client.backup().await.unwrap();
     let _ = client.audit::<serde_json::Value>(Revision(3)).await;
     let _ = client.hostnames().await;
     let paths: Vec<_> = node
@@ -318,6 +329,24 @@ async fn only_configured_ca_is_trusted() {
     let error = apply_with_ca(&other.ca_pem).await.unwrap_err();
     assert!(matches!(error, ClientError::Unreachable(_)), "{error}");
     assert!(error.to_string().contains("certificate"), "{error}");
+}
+
+#[tokio::test]
+async fn connection_to_ip_verifies_host_of_url() {
+    let node = StubServer::https(&[applied(1)]).await;
+    for (host, is_valid) in [
+        ("torii.test", true),
+        ("other.test", false),
+        ("192.0.2.1", false),
+    ] {
+        let url = format!("https://{host}:{}", node.address.port());
+        let target = ControlPlaneTarget::from_url(&url, &node.ca_pem, "a.b.c").unwrap();
+        let client = RestClient::via(&target, &ConnectVia::Ip(node.address.ip())).unwrap();
+        match client.backup().await {
+            Ok(_) => assert!(is_valid, "{host}"),
+            Err(error) => assert!(!is_valid && error.to_string().contains("SAN"), "{error}"),
+        }
+    }
 }
 
 #[tokio::test]

@@ -2,156 +2,222 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH, USER_AGENT};
-use http::{Method, Request, Response, Uri};
-use http_body_util::Full;
-use hyper::body::Incoming;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
-use torii_auth::tls::explain_handshake_error;
+use bytes::{Bytes, BytesMut};
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{HeaderMap, StatusCode, Uri};
+use reqwest::{Client, ClientBuilder, redirect};
+use rustls::ClientConfig;
+use tokio::time::timeout;
+use torii_auth::tls::{certificates_from_pem, client_config, explain_handshake_error};
 
 use crate::context::RedactedString;
 
-use super::ClientError;
+use super::fixed_name::require_name;
+use super::{ClientError, HttpRequest, ProxyVariables};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Idle time before TCP keepalive probes start.
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
-/// Interval between keepalive probes.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
-/// Number of unacknowledged probes after which the connection is closed.
-const KEEPALIVE_RETRIES: u32 = 3;
+/// Timeout for connecting, including the proxy and the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// HTTP/2 ping interval and timeout. Pings end a watch on a hung node if there is no other node.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// How long an unused connection is kept.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a health check.
+const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A request to the REST API.
+/// How to connect to a node.
 #[derive(Clone, Debug)]
-pub struct HttpRequest {
-    /// HTTP method.
-    pub method: Method,
-    /// Path and query, starting with a slash.
-    pub path: String,
-    /// Request body; may be empty.
-    pub body: Bytes,
-    /// Media type of the body.
-    pub content_type: &'static str,
-    /// Whether the request can safely be sent more than once.
-    pub idempotent: bool,
-    /// Timeout for receiving the response headers.
-    pub timeout: Duration,
-    /// Key that lets the server apply a change only once across retries.
-    pub idempotency_key: Option<String>,
-    /// `ETag` that the resource must still have.
-    pub if_match: Option<String>,
-}
-
-impl HttpRequest {
-    /// Creates a request with no body and a 30 s timeout.
-    pub fn new(method: Method, path: impl Into<String>) -> Self {
-        let is_write = matches!(method, Method::PUT | Method::DELETE);
-        Self {
-            idempotency_key: is_write.then(|| uuid::Uuid::new_v4().to_string()),
-            idempotent: method != Method::POST,
-            method,
-            path: path.into(),
-            body: Bytes::new(),
-            content_type: "application/json",
-            timeout: Duration::from_secs(30),
-            if_match: None,
-        }
-    }
+pub enum ConnectVia {
+    /// Through the proxy that the variables select for the node, if any.
+    Proxy(ProxyVariables),
+    /// Directly.
+    Direct,
+    /// Directly to this IP address. The certificate must be valid for the host in the URL.
+    Ip(IpAddr),
 }
 
 /// A failure to get a response.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
     /// The request did not reach a control plane, so it was not applied.
+    #[error("{0}")]
     NotSent(String),
     /// The request may have reached the control plane.
+    #[error("{0}")]
     Interrupted(String),
+    /// The response exceeds this many bytes.
+    #[error("the response is larger than {0} bytes")]
+    TooLarge(usize),
 }
 
-impl TransportError {
-    /// Returns the error message.
-    pub fn reason(&self) -> &str {
-        match self {
-            Self::NotSent(reason) | Self::Interrupted(reason) => reason,
-        }
-    }
+/// A response with any status.
+#[derive(Debug)]
+pub struct HttpResponse {
+    /// Status code.
+    pub status: StatusCode,
+    /// Response headers.
+    pub headers: HeaderMap,
+    /// The whole body. Empty if a streaming request succeeded.
+    pub body: Bytes,
+    /// Source of the unread part of the body.
+    pub(super) unread: reqwest::Response,
 }
 
-/// An HTTP/1.1 client that trusts only the given CAs and reuses connections.
+/// An HTTP client for one node. It trusts only the given CAs and reuses connections.
 #[derive(Clone, Debug)]
 pub struct HttpTransport {
-    client: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    /// Scheme and authority of the node.
+    address: String,
+    client: Client,
+    /// Has its own connections, so that a health check never waits behind a large body.
+    health_client: Client,
+    is_proxied: bool,
 }
 
 impl HttpTransport {
-    /// Creates a transport that trusts the PEM certificates in `ca`. If `ca` is empty, only plain
-    /// HTTP works.
+    /// Creates a transport for the node at `url` that trusts the PEM certificates in `ca`. If `ca`
+    /// is empty, only plain HTTP works.
     ///
     /// # Errors
-    /// Fails if the certificates cannot be parsed.
-    pub fn new(ca: &str) -> Result<Self, ClientError> {
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls_config(ca)?)
-            .https_or_http()
-            .enable_http1()
-            .wrap_connector(tcp_connector());
+    /// Fails if the certificates or the proxy URL are invalid.
+    pub fn new(url: &Uri, ca: &str, via: &ConnectVia) -> Result<Self, ClientError> {
+        let mut tls = tls_config(ca)?;
+        tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        let mut authority = url.authority().map(ToString::to_string).unwrap_or_default();
+        let mut proxy = None;
+        match via {
+            ConnectVia::Proxy(variables) => proxy = variables.select(url)?,
+            ConnectVia::Direct => {}
+            ConnectVia::Ip(ip) => {
+                require_name(&mut tls, ca, url.host().unwrap_or_default())
+                    .map_err(|error| ClientError::Request(format!("{url}: {error}")))?;
+                authority = SocketAddr::new(*ip, url.port_u16().unwrap_or(443)).to_string();
+            }
+        }
+        let build = || {
+            let mut builder = client_builder(tls.clone())
+                .user_agent(concat!("torii/", env!("CARGO_PKG_VERSION")))
+                .connect_timeout(CONNECT_TIMEOUT)
+                .pool_idle_timeout(IDLE_TIMEOUT)
+                .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+                .http2_keep_alive_timeout(KEEPALIVE_INTERVAL);
+            if let Some(proxy) = &proxy {
+                builder = builder.proxy(proxy.clone());
+            }
+            let client = builder.build();
+            client.map_err(|error| ClientError::Request(root_cause(&error)))
+        };
         Ok(Self {
-            client: legacy::Client::builder(TokioExecutor::new()).build(connector),
+            address: format!("{}://{authority}", url.scheme_str().unwrap_or("https")),
+            client: build()?,
+            health_client: build()?,
+            is_proxied: proxy.is_some(),
         })
     }
 
-    /// Sends a request to the node at `base` and returns once the response headers arrive.
+    /// Returns the node's URL, without a trailing slash.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Sends a request once.
     ///
     /// # Errors
-    /// Fails if no response arrives. The error tells whether the node may have received the
-    /// request.
+    /// Fails if no complete response arrives. The error tells whether the node may have received
+    /// the request.
     pub async fn send(
         &self,
-        base: &Uri,
-        call: &HttpRequest,
+        request: &HttpRequest,
         token: Option<&RedactedString>,
-    ) -> Result<Response<Incoming>, TransportError> {
-        let request = build_request(base, call, token)?;
-        let result = tokio::time::timeout(call.timeout, self.client.request(request)).await;
-        match result {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) if error.is_connect() || explain_handshake_error(&error).is_some() => {
-                Err(TransportError::NotSent(root_cause(&error)))
-            }
-            Ok(Err(error)) if is_not_http(&error) => Err(TransportError::NotSent(
-                "the response is not HTTP; check that the URL uses https:// and the REST port (5682)".to_owned(),
-            )),
-            Ok(Err(error)) => Err(TransportError::Interrupted(root_cause(&error))),
-            Err(_) => Err(TransportError::Interrupted(format!(
-                "no response within {} s",
-                call.timeout.as_secs()
-            ))),
+    ) -> Result<HttpResponse, TransportError> {
+        let url = format!("{}{}", self.address, request.path);
+        let mut builder = (self.client.request(request.method.clone(), url))
+            .header(ACCEPT, "application/json")
+            .headers(request.headers.clone())
+            .body(request.body.clone());
+        if !request.body.is_empty() {
+            builder = builder.header(CONTENT_TYPE, request.content_type);
         }
+        if let Some(token) = token {
+            builder = builder.bearer_auth(token.expose());
+        }
+        let mut response = self.step(request.timeout, builder.send()).await?;
+        let mut body = BytesMut::new();
+        if !(request.streaming && response.status().is_success()) {
+            while let Some(chunk) = self.step(request.timeout, response.chunk()).await? {
+                if body.len() + chunk.len() > request.max_response_bytes {
+                    return Err(TransportError::TooLarge(request.max_response_bytes));
+                }
+                body.extend_from_slice(&chunk);
+            }
+        }
+        Ok(HttpResponse {
+            status: response.status(),
+            headers: std::mem::take(response.headers_mut()),
+            body: body.freeze(),
+            unread: response,
+        })
+    }
+
+    /// Checks that the node's process responds. `GET /` needs no token and no quorum.
+    pub(super) async fn check_health(&self) -> Result<(), TransportError> {
+        let check = async {
+            let mut response = self.health_client.get(&self.address).send().await?;
+            // Read the body, so that the connection can be reused.
+            while response.chunk().await?.is_some() {}
+            Ok(())
+        };
+        self.step(HEALTH_CHECK_TIMEOUT, check).await
+    }
+
+    /// Runs one step of an exchange with a timeout, and classifies its failure.
+    async fn step<T>(
+        &self,
+        limit: Duration,
+        step: impl Future<Output = reqwest::Result<T>>,
+    ) -> Result<T, TransportError> {
+        let Ok(result) = timeout(limit, step).await else {
+            let reason = format!("no response within {} s", limit.as_secs());
+            return Err(TransportError::Interrupted(reason));
+        };
+        result.map_err(|error| {
+            let cause = root_cause(&error);
+            if error.is_connect() && self.is_proxied {
+                TransportError::NotSent(format!("{cause} (through the proxy in HTTPS_PROXY)"))
+            } else if error.is_connect() || explain_handshake_error(&error).is_some() {
+                TransportError::NotSent(cause)
+            } else if error.is_builder() {
+                TransportError::NotSent(format!("invalid address or token: {cause}"))
+            } else if is_not_http(&error) {
+                TransportError::NotSent(
+                    "the response is not HTTP; check that the URL uses https:// and the REST port (5682)".to_owned(),
+                )
+            } else {
+                TransportError::Interrupted(cause)
+            }
+        })
     }
 }
 
-/// Returns a TCP connector with a short connect timeout and keepalive.
-pub fn tcp_connector() -> HttpConnector {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    // Response bodies have no timeout, so only keepalive detects a node that loses power
-    // mid-response.
-    tcp.set_keepalive(Some(KEEPALIVE_IDLE));
-    tcp.set_keepalive_interval(Some(KEEPALIVE_INTERVAL));
-    tcp.set_keepalive_retries(Some(KEEPALIVE_RETRIES));
-    tcp
+/// Returns a reqwest builder that trusts only the PEM certificates in `ca`, which may be empty. The
+/// client ignores proxy variables and never follows redirects.
+///
+/// Use this instead of `reqwest::Client::builder`, which needs a process-wide crypto provider and
+/// the system's CA certificates even for plain HTTP.
+///
+/// # Errors
+/// Fails if the certificates cannot be parsed.
+pub fn direct_client(ca: &str) -> Result<ClientBuilder, ClientError> {
+    tls_config(ca).map(client_builder)
+}
+
+fn client_builder(tls: ClientConfig) -> ClientBuilder {
+    Client::builder()
+        .tls_backend_preconfigured(tls)
+        .no_proxy()
+        .redirect(redirect::Policy::none())
 }
 
 /// Returns a TLS configuration that trusts only the PEM certificates in `ca`.
@@ -159,72 +225,23 @@ pub fn tcp_connector() -> HttpConnector {
 /// # Errors
 /// Fails if the certificates cannot be parsed.
 pub fn tls_config(ca: &str) -> Result<ClientConfig, ClientError> {
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(ca.as_bytes()) {
-        let certificate = certificate.map_err(|error| ClientError::Ca(error.to_string()))?;
-        roots
-            .add(certificate)
-            .map_err(|error| ClientError::Ca(error.to_string()))?;
-    }
-    if roots.is_empty() && !ca.trim().is_empty() {
-        return Err(ClientError::Ca("no certificate found".to_owned()));
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| ClientError::Ca(error.to_string()))?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(config)
+    let cas = match ca.trim() {
+        "" => Ok(Vec::new()),
+        _ => certificates_from_pem(ca.as_bytes()),
+    };
+    cas.and_then(|cas| client_config(&cas, None, &[]))
+        .map_err(|error| ClientError::Ca(error.to_string()))
 }
 
-fn build_request(
-    base: &Uri,
-    call: &HttpRequest,
-    token: Option<&RedactedString>,
-) -> Result<Request<Full<Bytes>>, TransportError> {
-    let not_sent = |error: &dyn std::fmt::Display| TransportError::NotSent(error.to_string());
-    let uri = Uri::builder()
-        .scheme(base.scheme_str().unwrap_or("https"))
-        .authority(base.authority().map_or("", |authority| authority.as_str()))
-        .path_and_query(call.path.as_str())
-        .build()
-        .map_err(|error| not_sent(&error))?;
-    let mut request = Request::builder()
-        .method(call.method.clone())
-        .uri(uri)
-        .header(ACCEPT, "application/json")
-        .header(USER_AGENT, concat!("torii/", env!("CARGO_PKG_VERSION")));
-    if !call.body.is_empty() {
-        request = request.header(CONTENT_TYPE, call.content_type);
-    }
-    if let Some(key) = &call.idempotency_key {
-        request = request.header("idempotency-key", key);
-    }
-    if let Some(etag) = &call.if_match {
-        request = request.header(IF_MATCH, etag);
-    }
-    if let Some(token) = token {
-        let mut value =
-            HeaderValue::try_from(format!("Bearer {}", token.expose())).map_err(|_| {
-                TransportError::NotSent("the token contains invalid characters".to_owned())
-            })?;
-        value.set_sensitive(true);
-        request = request.header(AUTHORIZATION, value);
-    }
-    request
-        .body(Full::new(call.body.clone()))
-        .map_err(|error| not_sent(&error))
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |error| (*error).source())
 }
 
 /// Returns whether the peer sent something other than HTTP, such as a TLS alert.
 fn is_not_http(error: &(dyn Error + 'static)) -> bool {
-    let mut causes = std::iter::successors(Some(error), |error| (*error).source());
-    causes.any(|cause| {
-        cause
-            .downcast_ref::<hyper::Error>()
-            .is_some_and(hyper::Error::is_parse)
-    })
+    causes(error)
+        .filter_map(|cause| cause.downcast_ref())
+        .any(hyper::Error::is_parse)
 }
 
 /// Returns the most useful description of `error`: an explanation of a known error, or else its
@@ -233,15 +250,15 @@ pub fn root_cause(error: &(dyn Error + 'static)) -> String {
     if let Some(explanation) = explain_handshake_error(error) {
         return explanation.to_owned();
     }
-    let mut cause = error;
-    while let Some(next) = cause.source() {
-        cause = next;
+    let cause = causes(error).last().unwrap_or(error);
+    let io_kind = cause.downcast_ref().map(io::Error::kind);
+    // The default messages, such as "deadline has elapsed", do not say what timed out.
+    if io_kind == Some(io::ErrorKind::TimedOut)
+        || error.downcast_ref().is_some_and(reqwest::Error::is_timeout)
+    {
+        return "connection timed out".to_owned();
     }
-    match cause.downcast_ref::<io::Error>().map(io::Error::kind) {
-        // The default message ("deadline has elapsed") does not say what timed out.
-        Some(io::ErrorKind::TimedOut) => "connection timed out".to_owned(),
-        _ => cause.to_string(),
-    }
+    cause.to_string()
 }
 
 #[cfg(test)]
@@ -250,7 +267,7 @@ mod tests {
 
     #[tokio::test]
     async fn timeout_has_clear_message() {
-        let elapsed = tokio::time::timeout(Duration::ZERO, std::future::pending::<()>()).await;
+        let elapsed = timeout(Duration::ZERO, std::future::pending::<()>()).await;
         let connecting = io::Error::new(io::ErrorKind::TimedOut, elapsed.unwrap_err());
         assert_eq!(root_cause(&connecting), "connection timed out");
         let refused = io::Error::from(io::ErrorKind::ConnectionRefused);

@@ -3,13 +3,11 @@
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use http::{HeaderMap, Method};
+use http::HeaderMap;
 use torii_api_types::ca::{CaRotationRequest, CaStatus, TrustBundleAck};
 
 use crate::context::{ContextFile, ContextOrigin};
 
-use super::api::decode;
-use super::members::idempotent_post;
 use super::{ClientError, HttpRequest, RestClient};
 
 /// Response header with the digest of the global control plane's trust bundle. Absent until the
@@ -71,26 +69,39 @@ impl TrustBundleUpdater {
             let ContextOrigin { file, context, .. } = &self.origin;
             ContextFile::set_trust_bundle(file, context, &bundle)
                 .map_err(|error| ClientError::Request(error.to_string()))?;
-            let ack = TrustBundleAck {
-                digest: bundle.digest(),
-            };
-            let request = idempotent_post("/torii/ca/ack", &ack)?;
-            client.request(&request).await.map(drop)
+            client.ack_trust_bundle(bundle.digest()).await
         })
     }
 }
 
 impl RestClient {
+    /// Checks that the control plane accepts the token. Returns the digest of its trust bundle, if
+    /// its CA has been rotated.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn ping(&self) -> Result<Option<String>, ClientError> {
+        let response = self.request(&HttpRequest::get("/")).await?;
+        Ok(response.header(DIGEST_HEADER).map(str::to_owned))
+    }
+
+    /// Reports that this client trusts the bundle with `digest`. The global control plane waits for
+    /// this before it presents a certificate from a new CA.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn ack_trust_bundle(&self, digest: String) -> Result<(), ClientError> {
+        let request = HttpRequest::idempotent_post("/torii/ca/ack");
+        let request = request.json(&TrustBundleAck { digest })?;
+        self.request(&request).await.map(drop)
+    }
+
     /// Returns the global control plane's CAs and the state of any rotation.
     ///
     /// # Errors
     /// Fails if no node is reachable.
     pub async fn ca_status(&self) -> Result<CaStatus, ClientError> {
-        decode(
-            &self
-                .request(&HttpRequest::new(Method::GET, "/torii/ca"))
-                .await?,
-        )
+        self.call(HttpRequest::get("/torii/ca")).await
     }
 
     /// Advances the CA rotation to its next phase if all participants are ready.
@@ -101,10 +112,7 @@ impl RestClient {
         &self,
         rotation: CaRotationRequest,
     ) -> Result<CaStatus, ClientError> {
-        decode(
-            &self
-                .request(&idempotent_post("/torii/ca", &rotation)?)
-                .await?,
-        )
+        self.call(HttpRequest::idempotent_post("/torii/ca").json(&rotation)?)
+            .await
     }
 }

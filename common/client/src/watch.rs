@@ -1,11 +1,9 @@
 //! Watches resource changes (`GET /torii/watch`).
 
-use http::Method;
-use http_body_util::BodyExt as _;
 use torii_api_types::watch::{WatchChange, WatchEvent};
 use torii_resource::kind::Descriptor;
 
-use super::ndjson::NdjsonReader;
+use super::json_lines::JsonLines;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
@@ -20,43 +18,45 @@ impl RestClient {
     pub async fn watch<E: From<ClientError>>(
         &self,
         kinds: &[&Descriptor],
-        after: u64,
+        mut after: u64,
         mut on_change: impl FnMut(u64, WatchChange) -> Result<(), E>,
     ) -> Result<(), E> {
-        let kinds: String = kinds
-            .iter()
-            .map(|kind| format!("&kind={}", kind.name))
-            .collect();
-        let mut after = after;
+        let kinds: Vec<&str> = kinds.iter().map(|kind| kind.name).collect();
         loop {
-            let request =
-                HttpRequest::new(Method::GET, format!("/torii/watch?after={after}{kinds}"));
-            let (address, response) = self.open_stream(&request).await?;
-            let mut body = response.into_body();
-            let mut lines = NdjsonReader::default();
-            // The stream ends when a node stops. The next request resumes from `after`.
-            while let Some(Ok(frame)) = body.frame().await {
-                let Some(data) = frame.data_ref() else {
-                    continue;
-                };
-                for line in lines.push(data) {
-                    let event: WatchEvent = serde_json::from_slice(&line).map_err(|error| {
-                        E::from(ClientError::InvalidResponse {
-                            address: address.clone(),
-                            reason: error.to_string(),
-                        })
-                    })?;
-                    if event.resync {
-                        return Ok(());
-                    }
-                    after = event.revision.0;
-                    for change in event.changes {
-                        on_change(after, change)?;
-                    }
+            let mut events = JsonLines::open(self, watch_path(&kinds, after)).await?;
+            while let Some(event) = events.next::<WatchEvent>().await? {
+                if event.resync {
+                    return Ok(());
+                }
+                after = event.revision.0;
+                for change in event.changes {
+                    on_change(after, change)?;
                 }
             }
+            // The node stopped or hung. The next request resumes from `after`.
             tokio::time::sleep(super::rest::RETRY_DELAY).await;
         }
+    }
+
+    /// Waits for the first event after revision `after` that matches `predicate` or asks for a
+    /// resync. An empty `kinds` watches all kinds.
+    ///
+    /// # Errors
+    /// Fails if the request fails or the stream ends first.
+    pub async fn next_event(
+        &self,
+        kinds: &[&str],
+        after: u64,
+        predicate: impl Fn(&WatchEvent) -> bool,
+    ) -> Result<WatchEvent, ClientError> {
+        let mut events = JsonLines::open(self, watch_path(kinds, after)).await?;
+        while let Some(event) = events.next::<WatchEvent>().await? {
+            if event.resync || predicate(&event) {
+                return Ok(event);
+            }
+        }
+        let reason = format!("{}: the watch stream ended", events.address());
+        Err(ClientError::Unreachable(vec![reason]))
     }
 
     /// Returns the control plane's latest revision.
@@ -64,15 +64,12 @@ impl RestClient {
     /// # Errors
     /// Fails if the request fails.
     pub async fn revision(&self) -> Result<u64, ClientError> {
-        let response = self
-            .request(&HttpRequest::new(Method::GET, "/meshes?size=1"))
-            .await?;
-        let header = response.headers.get("x-torii-revision");
-        header
-            .and_then(|value| value.to_str().ok()?.parse().ok())
-            .ok_or_else(|| ClientError::InvalidResponse {
-                address: response.address.clone(),
-                reason: "the response has no revision header".to_owned(),
-            })
+        let request = HttpRequest::get("/meshes?size=1");
+        self.request(&request).await?.revision()
     }
+}
+
+fn watch_path(kinds: &[&str], after: u64) -> String {
+    let kinds: String = kinds.iter().map(|kind| format!("&kind={kind}")).collect();
+    format!("/torii/watch?after={after}{kinds}")
 }

@@ -45,7 +45,8 @@ pub struct StubRequest {
     pub body: String,
 }
 
-/// A server that sends its replies in order and then repeats the last one.
+/// A server that sends its replies in order and then repeats the last one. It answers the REST
+/// client's health check, `GET /`, without using a reply or recording the request.
 #[derive(Clone, Debug)]
 pub struct StubServer {
     /// Address that the server listens on.
@@ -67,10 +68,11 @@ impl StubServer {
         Self::start(replies, None, String::new()).await
     }
 
-    /// Starts a TLS server with a certificate for 127.0.0.1.
+    /// Starts a TLS server with a certificate for 127.0.0.1 and `torii.test`.
     pub async fn https(replies: &[StubReply]) -> Self {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let generated = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+        let names = ["127.0.0.1", "torii.test"].map(str::to_owned);
+        let generated = rcgen::generate_simple_self_signed(names).unwrap();
         let key = rustls::pki_types::PrivateKeyDer::try_from(generated.signing_key.serialize_der())
             .unwrap();
         let config = rustls::ServerConfig::builder_with_provider(provider)
@@ -131,6 +133,9 @@ impl StubServer {
         &self,
         request: Request<Incoming>,
     ) -> Result<Response<Full<Bytes>>, std::io::Error> {
+        if request.method() == http::Method::GET && request.uri().path() == "/" {
+            return Ok(Response::default());
+        }
         let (head, body) = request.into_parts();
         let body = body
             .collect()

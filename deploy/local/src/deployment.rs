@@ -397,6 +397,8 @@ pub(super) async fn torii(
     let mut command = Command::new(binary);
     clear_torii_env(&mut command);
     command.args(arguments).env("TORII_CONFIG", context);
+    // Keep the CLI's cache with the deployment's files instead of in the home directory.
+    command.env("XDG_CACHE_HOME", context.with_file_name("cache"));
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

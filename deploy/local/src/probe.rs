@@ -2,20 +2,17 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::header::HOST;
 use http::{HeaderMap, Request, StatusCode};
-use http_body_util::{BodyExt as _, Empty};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use torii_client::{direct_client, root_cause};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An HTTP client that reuses connections.
 #[derive(Clone, Debug)]
 pub struct HttpProbe {
-    client: Client<HttpConnector, Empty<Bytes>>,
+    /// A failure to create the client is reported by each request.
+    client: Result<reqwest::Client, String>,
 }
 
 /// An HTTP response.
@@ -48,12 +45,12 @@ impl Default for HttpProbe {
 impl HttpProbe {
     /// Creates a client.
     pub fn new() -> Self {
-        let mut tcp = HttpConnector::new();
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(TIMEOUT));
-        Self {
-            client: Client::builder(TokioExecutor::new()).build(tcp),
-        }
+        let builder = direct_client("").map_err(|error| error.to_string());
+        let client = builder.and_then(|builder| {
+            let client = builder.timeout(TIMEOUT).build();
+            client.map_err(|error| root_cause(&error))
+        });
+        Self { client }
     }
 
     /// Sends a GET request, optionally overriding the `Host` header. Any status code counts as
@@ -66,37 +63,28 @@ impl HttpProbe {
         if let Some(host) = host {
             request = request.header(HOST, host);
         }
-        let request = request
-            .body(Empty::new())
-            .map_err(|error| error.to_string())?;
+        let request = request.body(()).map_err(|error| error.to_string())?;
         self.send(request).await
     }
 
-    /// Sends a request without a body.
+    /// Sends a request without a body. The path is normalized, so `/a/../b` is sent as `/b`.
     ///
     /// # Errors
     /// Returns a description of the failure if no response arrives.
-    pub async fn send(&self, request: Request<Empty<Bytes>>) -> Result<ProbeResponse, String> {
+    pub async fn send(&self, request: Request<()>) -> Result<ProbeResponse, String> {
         let url = request.uri().to_string();
+        let client = self.client.as_ref().map_err(String::clone)?;
+        let (head, ()) = request.into_parts();
         let exchange = async {
-            let response = self.client.request(request).await.map_err(|error| {
-                let cause = std::error::Error::source(&error).map(ToString::to_string);
-                format!("{url}: {}", cause.unwrap_or_else(|| error.to_string()))
-            })?;
-            let (head, body) = response.into_parts();
-            let body = body
-                .collect()
-                .await
-                .map_err(|error| format!("{url}: {error}"))?
-                .to_bytes();
-            Ok(ProbeResponse {
-                status: head.status,
-                headers: head.headers,
-                body: String::from_utf8_lossy(&body).trim().to_owned(),
+            let request = client.request(head.method, &url).headers(head.headers);
+            let response = request.send().await?;
+            Ok::<_, reqwest::Error>(ProbeResponse {
+                status: response.status(),
+                headers: response.headers().clone(),
+                body: response.text().await?.trim().to_owned(),
             })
         };
-        tokio::time::timeout(TIMEOUT, exchange)
-            .await
-            .unwrap_or_else(|_| Err(format!("{url}: no response within {} s", TIMEOUT.as_secs())))
+        let response = exchange.await;
+        response.map_err(|error| format!("{url}: {}", root_cause(&error)))
     }
 }

@@ -3,9 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
-use http::{Method, Request};
-use http_body_util::Empty;
+use http::{HeaderMap, Method};
 
 use super::drain::DownstreamLoad;
 use super::unix_http::send_request;
@@ -55,11 +53,8 @@ impl EnvoyAdmin {
 
     /// Returns whether Envoy responds at all, with any status. The check is cheap.
     pub(crate) async fn is_alive(&self) -> bool {
-        let request = Request::get("/ready").body(Empty::<Bytes>::new());
-        match request {
-            Ok(request) => send_request(&self.socket, request).await.is_ok(),
-            Err(_) => false,
-        }
+        let response = send_request(&self.socket, Method::GET, "/ready", HeaderMap::new());
+        response.await.is_ok()
     }
 
     /// Fetches an admin endpoint such as `/clusters`.
@@ -71,12 +66,7 @@ impl EnvoyAdmin {
     }
 
     async fn request(&self, method: Method, path: &str) -> io::Result<String> {
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .body(Empty::<Bytes>::new())
-            .map_err(io::Error::other)?;
-        let response = send_request(&self.socket, request).await?;
+        let response = send_request(&self.socket, method, path, HeaderMap::new()).await?;
         let text = String::from_utf8_lossy(response.body()).into_owned();
         match response.status() {
             status if status.is_success() => Ok(text),

@@ -10,10 +10,10 @@ use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use http::uri::PathAndQuery;
 use http::{Method, Request};
-use http_body_util::Empty;
+use http_body_util::{BodyExt as _, Empty};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use tokio::net::{TcpSocket, TcpStream};
-
-use super::unix_http::exchange;
 
 /// Timeout for the application's response. Probers normally time out sooner.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -76,8 +76,17 @@ impl ApplicationProbe {
             .body(Empty::<Bytes>::new())
             .map_err(io::Error::other)?;
         *request.headers_mut() = headers;
-        let response = exchange(connection, request).await?;
-        Ok(response.status())
+        // Uses hyper, because reqwest cannot send on this connection, and it rewrites the path.
+        let handshake = http1::handshake(TokioIo::new(connection)).await;
+        let (mut sender, connection) = handshake.map_err(io::Error::other)?;
+        let status = async move {
+            let response = sender.send_request(request).await?;
+            let status = response.status();
+            response.into_body().collect().await.map(|_| status)
+        };
+        // The connection ends when `status` completes and drops the sender.
+        let (status, _) = tokio::join!(status, connection);
+        status.map_err(io::Error::other)
     }
 }
 

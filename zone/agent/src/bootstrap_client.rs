@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{Method, Uri};
-use http_body_util::{BodyExt as _, Limited};
+use http::Method;
 
 use torii_client::{HttpRequest, HttpTransport};
 
@@ -19,10 +18,8 @@ const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// Where to fetch the bootstrap and how long to retry.
 #[derive(Debug)]
 pub(crate) struct BootstrapClient<'a> {
-    /// Transport to the zone.
+    /// Transport to the zone's xDS port.
     pub(crate) transport: &'a HttpTransport,
-    /// URL of the zone's xDS port.
-    pub(crate) zone: &'a Uri,
     /// Total time to keep retrying.
     pub(crate) retry_timeout: Duration,
 }
@@ -37,7 +34,7 @@ pub(crate) async fn fetch_bootstrap(
     request: &ProxyRequest,
     mut on_retry: impl FnMut(&str),
 ) -> Result<Vec<u8>, DataplaneError> {
-    let address = client.zone.to_string().trim_end_matches('/').to_owned();
+    let address = client.transport.address().to_owned();
     let body = serde_json::to_vec(request).map_err(|error| DataplaneError::Flag {
         flag: "--dataplane-file",
         reason: error.to_string(),
@@ -45,6 +42,7 @@ pub(crate) async fn fetch_bootstrap(
     let http_request = HttpRequest {
         body: Bytes::from(body),
         timeout: ATTEMPT_TIMEOUT,
+        max_response_bytes: MAX_RESPONSE_BYTES,
         ..HttpRequest::new(Method::POST, "/bootstrap")
     };
     let started = Instant::now();
@@ -82,18 +80,11 @@ async fn try_fetch(
     client: &BootstrapClient<'_>,
     http_request: &HttpRequest,
 ) -> (u16, BootstrapOutcome) {
-    let response = match client.transport.send(client.zone, http_request, None).await {
-        Ok(response) => response,
-        Err(error) => return (0, BootstrapOutcome::Retry(error.reason().to_owned())),
-    };
-    let status = response.status().as_u16();
-    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect();
-    match tokio::time::timeout(ATTEMPT_TIMEOUT, body).await {
-        Ok(Ok(body)) => (status, classify(status, &body.to_bytes())),
-        Ok(Err(error)) => (status, BootstrapOutcome::Retry(error.to_string())),
-        Err(_) => (
-            status,
-            BootstrapOutcome::Retry("timed out reading the response".to_owned()),
-        ),
+    match client.transport.send(http_request, None).await {
+        Ok(response) => {
+            let status = response.status.as_u16();
+            (status, classify(status, &response.body))
+        }
+        Err(error) => (0, BootstrapOutcome::Retry(error.to_string())),
     }
 }

@@ -11,10 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::header::{ETAG, HeaderValue, IF_NONE_MATCH};
-use http::{Request, StatusCode};
-use http_body_util::Empty;
+use http::{Method, StatusCode};
 use tokio::sync::watch;
 use torii_dns::DnsTable;
 
@@ -62,12 +60,8 @@ async fn fetch_table(
     socket: &Path,
     etag: Option<&HeaderValue>,
 ) -> io::Result<Option<(DnsTable, Option<HeaderValue>)>> {
-    let mut request = Request::new(Empty::<Bytes>::new());
-    *request.uri_mut() = http::Uri::from_static("/dns");
-    if let Some(etag) = etag {
-        request.headers_mut().insert(IF_NONE_MATCH, etag.clone());
-    }
-    let response = send_request(socket, request).await?;
+    let headers = etag.map(|etag| (IF_NONE_MATCH, etag.clone()));
+    let response = send_request(socket, Method::GET, "/dns", headers.into_iter().collect()).await?;
     match response.status() {
         StatusCode::OK => {
             let table = DnsTable::parse(response.body()).map_err(io::Error::other)?;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use http::Uri;
 use jiff::Timestamp;
 use torii_auth::token;
-use torii_client::HttpTransport;
 use torii_client::context::RedactedString;
+use torii_client::{ConnectVia, HttpTransport};
 use torii_dns::DnsServer;
 use torii_runtime::StopSignals;
 
@@ -64,7 +64,9 @@ impl AgentFlags {
         };
         let ca = read_input_async("--ca-cert-file", &self.ca_cert_file).await?;
         let zone = self.zone_url()?;
-        let transport = HttpTransport::new(&ca).map_err(|error| DataplaneError::Flag {
+        // The xDS stream to the same port never uses a proxy either.
+        let transport = HttpTransport::new(&zone, &ca, &ConnectVia::Direct);
+        let transport = transport.map_err(|error| DataplaneError::Flag {
             flag: "--ca-cert-file",
             reason: error.to_string(),
         })?;
@@ -128,7 +130,6 @@ impl AgentFlags {
         );
         let client = BootstrapClient {
             transport: &transport,
-            zone: &zone,
             retry_timeout: self.retry_timeout.0,
         };
         let bootstrap = fetch_bootstrap(&client, &request, |reason| {

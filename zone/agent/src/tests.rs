@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::Uri;
 use serde_json::Value;
 
-use torii_client::HttpTransport;
+use torii_client::{ConnectVia, HttpTransport};
 use torii_testing::stub_server::{StubReply, StubServer, unreachable_url};
 
 use super::*;
@@ -26,11 +26,10 @@ async fn fetch_from(
     retry_timeout: Duration,
 ) -> (Result<Vec<u8>, DataplaneError>, Vec<String>) {
     let zone: Uri = url.parse().unwrap();
-    let transport = HttpTransport::new(ca).unwrap();
+    let transport = HttpTransport::new(&zone, ca, &ConnectVia::Direct).unwrap();
     let mut reasons = Vec::new();
     let client = BootstrapClient {
         transport: &transport,
-        zone: &zone,
         retry_timeout,
     };
     let result = fetch_bootstrap(&client, &request(), |reason| {

@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 use torii_auth::token;
 
 use torii_client::context::RedactedString;
-use torii_client::{ClientError, root_cause, tcp_connector, tls_config};
+use torii_client::{ClientError, root_cause, tls_config};
 
 use super::dns_table::DnsTableHint;
 use super::{EndpointFailures, EnvoyAdmin};
@@ -310,6 +310,15 @@ fn unavailable(reason: &str) -> ProxyResponse {
         headers.insert("grpc-message", message);
     }
     response
+}
+
+/// Returns a TCP connector with a short connect timeout. HTTP/2 pings detect a dead connection.
+fn tcp_connector() -> HttpConnector {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    tcp.set_connect_timeout(Some(Duration::from_secs(3)));
+    tcp
 }
 
 #[cfg(test)]

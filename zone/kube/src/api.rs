@@ -20,7 +20,6 @@ use crate::crds::{GROUP, VERSION};
 use crate::http::{HttpClientError, HttpsClient};
 
 pub(crate) use connect::{ConnectError, connect};
-pub(crate) use ndjson::WatchDecoder;
 pub(crate) use watcher::{WatchTarget, WatcherEvent, list, watch_objects};
 
 /// Field manager name for all writes.

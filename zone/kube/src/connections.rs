@@ -46,8 +46,8 @@ impl ControlPlaneClients {
     /// Returns each control plane with the kinds to sync to it. For example, a global control plane
     /// rejects Dataplanes, so they go to the colocated zone.
     pub(crate) fn sync_targets(&self) -> Vec<(&ConnectedControlPlane, Vec<&'static Descriptor>)> {
-        let zone = self.zone.as_ref().map(|zone| (zone, zone.status.mode()));
-        let mode = self.primary.status.mode();
+        let zone = self.zone.as_ref().map(|zone| (zone, zone.mode()));
+        let mode = self.primary.mode();
         let goes_to_zone = |kind: &&Descriptor| {
             let colocated = zone.as_ref().map(|(_, mode)| mode);
             resource_sync::target_mode(kind, &mode, colocated) != &mode

@@ -1,54 +1,40 @@
-//! Client for the control plane's public REST API, authenticated with a user token.
+//! The controllers' use of the control plane's REST API, through [`torii_client`].
 
 mod admin_socket;
 mod context;
 mod keys;
-mod problem;
 mod trust_bundle;
 mod watch;
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
-use http::{Method, Request, Response};
-use http_body_util::BodyExt as _;
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use torii_resource::http_path::encode_segment;
-use torii_resource::{Descriptor, Mode, ResourceKey, Scope};
-
-use crate::api::WatchDecoder;
-use crate::http::{HttpClientError, HttpsClient};
+use torii_api_types::batch::AppliedBatch;
+use torii_api_types::members::{JoinTokenRequest, MemberInfo};
+use torii_api_types::status::Status;
+use torii_api_types::watch::WatchEvent;
+use torii_client::context::ControlPlaneTarget;
+use torii_client::{ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient};
+use torii_resource::{Descriptor, ResourceKey};
 
 pub(crate) use context::ConnectedControlPlane;
 pub(crate) use keys::{ProxyKey, ProxyKeys};
-pub(crate) use problem::ErrorResponse;
 
-/// Number of resources per list page.
-const PAGE_SIZE: usize = 1_000;
-
-/// Error from a control plane request.
+/// Error from a control plane request, worded for logs and conditions instead of the CLI.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ControlPlaneError {
-    /// The control plane returned an error response.
-    #[error("{0}")]
-    Status(Box<ErrorResponse>),
-    /// The control plane is unreachable, or the token cannot be sent.
-    #[error(transparent)]
-    Transport(#[from] HttpClientError),
-    /// The request cannot be built or the response cannot be decoded.
-    #[error("invalid control plane response: {0}")]
-    Codec(String),
-}
+#[error("{}", .0.summary())]
+pub(crate) struct ControlPlaneError(#[from] ClientError);
 
 impl ControlPlaneError {
     /// Returns the error response if the control plane rejected the request itself. `None` means
     /// that a retry may succeed.
-    pub(crate) fn rejection(&self) -> Option<&ErrorResponse> {
-        match self {
-            Self::Status(problem) if matches!(problem.status, 400 | 404 | 405 | 409 | 413) => {
+    pub(crate) fn rejection(&self) -> Option<&ProblemDetails> {
+        match &self.0 {
+            ClientError::Rejected(problem)
+                if matches!(problem.status, 400 | 404 | 405 | 409 | 413) =>
+            {
                 Some(problem)
             }
             _ => None,
@@ -57,160 +43,48 @@ impl ControlPlaneError {
 
     /// Returns `true` if the control plane rejected the token (401).
     pub(crate) fn is_unauthenticated(&self) -> bool {
-        matches!(self, Self::Status(problem) if problem.status == 401)
+        self.0.status() == Some(401)
     }
 }
 
-/// Status of a control plane: its role, and its zones with their proxies.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(crate) struct ControlPlaneStatus {
-    /// `global` or `zone`.
-    pub(crate) role: String,
-    /// Name of the global node or of the zone.
-    pub(crate) name: String,
-    /// Known zones. A zone control plane lists only itself.
-    pub(crate) zones: Vec<ZoneStatus>,
-}
-
-impl ControlPlaneStatus {
-    /// Returns the control plane's mode, which determines the kinds that it accepts.
-    pub(crate) fn mode(&self) -> Mode {
-        if self.role == "zone" {
-            Mode::Zone(self.name.clone())
-        } else {
-            Mode::Global
-        }
-    }
-}
-
-/// Status of a zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(crate) struct ZoneStatus {
-    /// Name of the zone.
-    pub(crate) name: String,
-    /// Proxies of the zone.
-    pub(crate) proxies: Vec<ProxyInfo>,
-    /// Resources that are not served, or not served as their author may expect.
-    pub(crate) problems: Vec<ProblemInfo>,
-}
-
-/// Status of a proxy, as reported by its zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(crate) struct ProxyInfo {
-    /// Proxy ID in the form `mesh/name`.
-    pub(crate) id: String,
-    /// `acknowledged`, `pending`, `rejected`, `disconnected` or `unknown`.
-    pub(crate) state: String,
-    /// Latest revision up to which the proxy has ACKed all configuration.
-    pub(crate) acknowledged: u64,
-    /// Envoy's NACKs.
-    pub(crate) rejections: Vec<EnvoyNack>,
-    /// Why the proxy is not serving, or empty.
-    pub(crate) reason: String,
-}
-
-/// A NACK from Envoy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(crate) struct EnvoyNack {
-    /// Envoy's error detail.
-    pub(crate) message: String,
-}
-
-/// A configuration problem with a resource.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(crate) struct ProblemInfo {
-    /// `notice`, `degraded` or `outage`.
-    pub(crate) severity: String,
-    /// The affected resource, e.g. `MeshGateway default/edge`.
-    pub(crate) resource: String,
-    /// Field path.
-    pub(crate) field: String,
-    /// Cause and fix.
-    pub(crate) reason: String,
-}
-
-#[derive(Deserialize)]
-struct ListPage {
-    #[serde(default)]
-    items: Vec<Value>,
-    #[serde(default)]
-    next: Option<String>,
-}
-
-/// Changes that the control plane committed in one revision.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(crate) struct ChangeBatch {
-    /// Revision of the changes.
-    pub(crate) revision: u64,
-    /// The individual changes are not available, so any resource may have changed up to this
-    /// revision.
-    #[serde(default)]
-    pub(crate) resync: bool,
-    /// The changed resources.
-    pub(crate) changes: Vec<ChangedResource>,
-}
-
-/// Kind, mesh and name of a changed resource.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(crate) struct ChangedResource {
-    #[serde(rename = "type")]
-    pub(crate) kind: String,
-    #[serde(default)]
-    pub(crate) mesh: String,
-    pub(crate) name: String,
-}
-
-/// A member of the global control plane's Raft cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(crate) struct GlobalMember {
-    pub(crate) name: String,
-    /// Whether the member is a voter rather than a learner.
-    pub(crate) voter: bool,
-    /// Whether the other members can reach it.
-    pub(crate) reachable: bool,
-}
-
-/// Result of a write.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(crate) struct AppliedObjects {
-    /// Revision that contains all written objects.
-    pub(crate) revision: u64,
-    /// Outcome for each object, in request order.
-    pub(crate) documents: Vec<AppliedObject>,
-}
-
-/// Outcome of one object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(crate) struct AppliedObject {
-    /// `Created`, `Updated` or `Unchanged`.
-    pub(crate) outcome: String,
-}
-
-/// REST client for a control plane. Cheap to clone.
+/// A [`RestClient`] with the settings and calls that controllers need. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct ControlPlaneClient {
-    http: HttpsClient,
+    rest: RestClient,
 }
 
 impl ControlPlaneClient {
-    pub(crate) fn new(http: HttpsClient) -> Self {
-        Self { http }
+    fn new(target: &ControlPlaneTarget, via: &ConnectVia) -> Result<Self, String> {
+        let rest = RestClient::via(target, via).map_err(|error| error.summary())?;
+        // Controllers retry with their own backoff. Everything that they write also exists in
+        // Kubernetes and would be written again, so they need not wait for a standby.
+        let rest = rest
+            .with_retry_timeout(Duration::ZERO)
+            .without_replica_wait();
+        Ok(Self { rest })
+    }
+
+    /// Creates a client from a URL, a PEM CA certificate and an admin token.
+    ///
+    /// # Errors
+    /// Returns a message if the URL or the CA certificate is invalid.
+    pub(crate) fn from_url(url: &str, ca: &[u8], token: &str) -> Result<Self, String> {
+        let via = ConnectVia::Proxy(ProxyVariables::from_env());
+        Self::new(&target(url, ca, token)?, &via)
+    }
+
+    /// Creates a client that connects to a pod's IP and verifies the certificate against the host
+    /// in `url`.
+    ///
+    /// # Errors
+    /// Returns a message if the URL or the CA certificate is invalid.
+    pub(crate) fn for_pod(pod: IpAddr, url: &str, ca: &[u8], token: &str) -> Result<Self, String> {
+        Self::new(&target(url, ca, token)?, &ConnectVia::Ip(pod))
     }
 
     /// Atomically writes Kubernetes objects as resources.
-    pub(crate) async fn write(
-        &self,
-        objects: &[Value],
-    ) -> Result<AppliedObjects, ControlPlaneError> {
-        let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
-        self.call(Method::PUT, "/torii/resources", Some(&list))
-            .await
+    pub(crate) async fn write(&self, objects: &[Value]) -> Result<AppliedBatch, ControlPlaneError> {
+        Ok(self.rest.apply_objects(objects).await?)
     }
 
     /// Deletes a resource. Succeeds if it does not exist.
@@ -219,15 +93,7 @@ impl ControlPlaneClient {
         kind: &Descriptor,
         key: &ResourceKey,
     ) -> Result<(), ControlPlaneError> {
-        let path = format!(
-            "{}/{}",
-            collection_path(kind, &key.mesh),
-            encode_segment(&key.name)
-        );
-        match self.call::<Value>(Method::DELETE, &path, None).await {
-            Err(ControlPlaneError::Status(problem)) if problem.status == 404 => Ok(()),
-            response => response.map(drop),
-        }
+        found(self.rest.delete(kind, &key.mesh, &key.name).await).map(drop)
     }
 
     /// Gets a resource, or `None` if it does not exist.
@@ -236,15 +102,7 @@ impl ControlPlaneClient {
         kind: &Descriptor,
         key: &ResourceKey,
     ) -> Result<Option<Value>, ControlPlaneError> {
-        let path = format!(
-            "{}/{}",
-            collection_path(kind, &key.mesh),
-            encode_segment(&key.name)
-        );
-        match self.call(Method::GET, &path, None).await {
-            Err(ControlPlaneError::Status(problem)) if problem.status == 404 => Ok(None),
-            response => response.map(Some),
-        }
+        found(self.rest.get(kind, &key.mesh, &key.name).await)
     }
 
     /// Lists all resources of a kind, and returns a revision from which to watch for changes.
@@ -252,23 +110,7 @@ impl ControlPlaneClient {
         &self,
         kind: &Descriptor,
     ) -> Result<(Vec<Value>, u64), ControlPlaneError> {
-        let (mut items, mut offset, mut first_revision) = (Vec::new(), String::new(), None);
-        loop {
-            let path = format!("/{}?size={PAGE_SIZE}{offset}", kind.plural);
-            let response = self.send(Method::GET, &path, None).await?;
-            // Use the first page's revision, so that a watch replays the changes made while paging.
-            let first_revision = first_revision.get_or_insert(revision_header(&response)?);
-            let page: ListPage = decode(response.body())?;
-            items.extend(page.items);
-            let next = page.next.as_deref().and_then(|next| {
-                next.split(['?', '&'])
-                    .find(|pair| pair.starts_with("offset="))
-            });
-            let Some(next) = next.filter(|next| *next != "offset=") else {
-                return Ok((items, *first_revision));
-            };
-            offset = format!("&{next}");
-        }
+        Ok(self.rest.list_with_revision(kind).await?)
     }
 
     /// Waits for the next changes to `kinds` after revision `after`. An empty `kinds` matches all
@@ -277,10 +119,10 @@ impl ControlPlaneClient {
         &self,
         kinds: &[&str],
         after: u64,
-    ) -> Result<ChangeBatch, ControlPlaneError> {
-        // A batch without changes only reports progress.
-        let predicate = |batch: &ChangeBatch| batch.resync || !batch.changes.is_empty();
-        self.next_batch(kinds, after, predicate).await
+    ) -> Result<WatchEvent, ControlPlaneError> {
+        // An event without changes only reports progress.
+        let has_changes = |event: &WatchEvent| !event.changes.is_empty();
+        Ok(self.rest.next_event(kinds, after, has_changes).await?)
     }
 
     /// Waits until the control plane's revision exceeds `after`. This includes changes to internal
@@ -289,61 +131,14 @@ impl ControlPlaneClient {
         &self,
         after: u64,
     ) -> Result<(), ControlPlaneError> {
-        let predicate = |batch: &ChangeBatch| batch.resync || batch.revision > after;
-        self.next_batch(&[], after, predicate).await.map(drop)
-    }
-
-    /// Returns the first batch after revision `after` that matches `predicate`.
-    async fn next_batch(
-        &self,
-        kinds: &[&str],
-        after: u64,
-        predicate: impl Fn(&ChangeBatch) -> bool,
-    ) -> Result<ChangeBatch, ControlPlaneError> {
-        let kinds: String = kinds.iter().map(|kind| format!("&kind={kind}")).collect();
-        let request = build_request(
-            Method::GET,
-            &format!("/torii/watch?after={after}{kinds}"),
-            None,
-        )?;
-        let response = self.http.send_streaming(request).await?;
-        if !response.status().is_success() {
-            let (head, body) = response.into_parts();
-            let body = body
-                .collect()
-                .await
-                .map(|body| body.to_bytes())
-                .unwrap_or_default();
-            check_status(Response::from_parts(head, body))?;
-            return Err(ControlPlaneError::Codec(
-                "the response is not a watch stream".to_owned(),
-            ));
-        }
-        let (mut body, mut decoder) = (response.into_body(), WatchDecoder::default());
-        while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| self.http.unreachable(error.to_string()))?;
-            let bytes = frame.data_ref().map(Bytes::as_ref).unwrap_or_default();
-            for line in decoder
-                .push(bytes)
-                .map_err(|error| ControlPlaneError::Codec(error.to_owned()))?
-            {
-                let batch: ChangeBatch = decode(&line)?;
-                if predicate(&batch) {
-                    return Ok(batch);
-                }
-            }
-        }
-        Err(self
-            .http
-            .unreachable("the server closed the watch stream".to_owned())
-            .into())
+        let is_newer = |event: &WatchEvent| event.revision.0 > after;
+        self.rest.next_event(&[], after, is_newer).await?;
+        Ok(())
     }
 
     /// Fetches a snapshot from which a standby can take over this zone, and its revision.
     pub(crate) async fn standby_snapshot(&self) -> Result<(Bytes, u64), ControlPlaneError> {
-        let response = self.send(Method::GET, "/torii/standby", None).await?;
-        let revision = revision_header(&response)?;
-        Ok((response.into_body(), revision))
+        Ok(self.rest.standby_snapshot().await?)
     }
 
     /// Reports that a standby has stored the snapshot of `revision`.
@@ -351,31 +146,28 @@ impl ControlPlaneClient {
         &self,
         revision: u64,
     ) -> Result<(), ControlPlaneError> {
-        let path = format!("/torii/standby?revision={revision}");
-        self.send(Method::PUT, &path, None).await.map(drop)
+        Ok(self.rest.ack_standby_snapshot(revision).await?)
     }
 
     /// Asks the control plane to exit because `successor` has taken over its zone. Returns its
     /// final snapshot.
     pub(crate) async fn step_down(&self, successor: &str) -> Result<Bytes, ControlPlaneError> {
-        let path = format!("/torii/standby?successor={}", encode_segment(successor));
-        let response = self.send(Method::POST, &path, None).await?;
-        Ok(response.into_body())
+        Ok(self.rest.step_down(successor).await?)
+    }
+
+    /// Checks that the control plane responds. Returns the digest of its trust bundle, if any.
+    pub(crate) async fn ping(&self) -> Result<Option<String>, ControlPlaneError> {
+        Ok(self.rest.ping().await?)
     }
 
     /// Gets the status of the control plane and its proxies.
-    pub(crate) async fn status(&self) -> Result<ControlPlaneStatus, ControlPlaneError> {
-        self.call(Method::GET, "/torii/status", None).await
+    pub(crate) async fn status(&self) -> Result<Status, ControlPlaneError> {
+        Ok(self.rest.status().await?)
     }
 
     /// Lists the members of the global control plane.
-    pub(crate) async fn members(&self) -> Result<Vec<GlobalMember>, ControlPlaneError> {
-        #[derive(Deserialize)]
-        struct Members {
-            members: Vec<GlobalMember>,
-        }
-        let list: Members = self.call(Method::GET, "/torii/members", None).await?;
-        Ok(list.members)
+    pub(crate) async fn members(&self) -> Result<Vec<MemberInfo>, ControlPlaneError> {
+        Ok(self.rest.members().await?.members)
     }
 
     /// Issues a join token for a new global node.
@@ -385,13 +177,13 @@ impl ControlPlaneClient {
         address: &str,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        let valid_for = format!("{}s", valid_for.as_secs());
-        let body = json!({ "name": node, "address": address, "validFor": valid_for });
-        let response: Value = self
-            .call(Method::POST, "/torii/members", Some(&body))
-            .await?;
-        let token = response["token"].as_str().map(str::to_owned);
-        token.ok_or_else(|| ControlPlaneError::Codec("the response contains no token".to_owned()))
+        let invalid = |_| ClientError::Request(format!("{address:?} is not an IP address"));
+        let request = JoinTokenRequest {
+            name: node.to_owned(),
+            address: address.parse().map_err(invalid)?,
+            valid_for: go_duration(valid_for),
+        };
+        Ok(self.rest.issue_join_token(&request).await?.token)
     }
 
     /// Issues a dataplane token for all proxies of one service.
@@ -401,9 +193,8 @@ impl ControlPlaneClient {
         service: &str,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        let tags = json!({ "kuma.io/service": [service] });
-        self.issue_token(json!({ "mesh": mesh, "tags": tags }), valid_for)
-            .await
+        let claims = json!({ "mesh": mesh, "tags": { "kuma.io/service": [service] }, "validFor": go_duration(valid_for) });
+        Ok(self.rest.issue_token("dataplane", &claims).await?)
     }
 
     /// Issues a dataplane token for one named proxy, valid for any service.
@@ -413,93 +204,24 @@ impl ControlPlaneClient {
         name: &str,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        self.issue_token(json!({ "mesh": mesh, "name": name }), valid_for)
-            .await
-    }
-
-    async fn issue_token(
-        &self,
-        mut claims: Value,
-        valid_for: Duration,
-    ) -> Result<String, ControlPlaneError> {
-        claims["validFor"] = format!("{}s", valid_for.as_secs()).into();
-        let response = self
-            .send(Method::POST, "/tokens/dataplane", Some(&claims))
-            .await?;
-        let token = String::from_utf8_lossy(response.body()).trim().to_owned();
-        if token.split('.').count() == 3 {
-            Ok(token)
-        } else {
-            Err(ControlPlaneError::Codec(
-                "the response contains no token".to_owned(),
-            ))
-        }
-    }
-
-    async fn call<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<T, ControlPlaneError> {
-        decode(self.send(method, path, body).await?.body())
-    }
-
-    async fn send(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<Response<Bytes>, ControlPlaneError> {
-        check_status(self.http.send(build_request(method, path, body)?).await?)
+        let claims = json!({ "mesh": mesh, "name": name, "validFor": go_duration(valid_for) });
+        Ok(self.rest.issue_token("dataplane", &claims).await?)
     }
 }
 
-/// Returns the revision in a response's headers.
-fn revision_header(response: &Response<Bytes>) -> Result<u64, ControlPlaneError> {
-    let revision = response.headers().get("x-torii-revision");
-    let revision = revision.and_then(|value| value.to_str().ok()?.parse().ok());
-    revision
-        .ok_or_else(|| ControlPlaneError::Codec("the response has no revision header".to_owned()))
+fn target(url: &str, ca: &[u8], token: &str) -> Result<ControlPlaneTarget, String> {
+    let target = ControlPlaneTarget::from_url(url, &String::from_utf8_lossy(ca), token);
+    target.map_err(|error| format!("invalid control plane settings: {error}"))
 }
 
-fn collection_path(kind: &Descriptor, mesh: &str) -> String {
-    match kind.scope {
-        Scope::Mesh => format!("/meshes/{}/{}", encode_segment(mesh), kind.plural),
-        Scope::Global => format!("/{}", kind.plural),
+/// Converts a 404 response to `None`.
+fn found<T>(result: Result<T, ClientError>) -> Result<Option<T>, ControlPlaneError> {
+    match result {
+        Err(error) if error.status() == Some(404) => Ok(None),
+        result => Ok(Some(result?)),
     }
 }
 
-fn build_request(
-    method: Method,
-    path: &str,
-    body: Option<&Value>,
-) -> Result<Request<Vec<u8>>, ControlPlaneError> {
-    let request = Request::builder()
-        .method(method)
-        .uri(path)
-        .header(CONTENT_TYPE, "application/json")
-        // Do not wait for a replica. Everything written here also exists in Kubernetes and would be
-        // written again.
-        .header("prefer", "wait=0");
-    let body = body
-        .map(|body| body.to_string().into_bytes())
-        .unwrap_or_default();
-    request
-        .body(body)
-        .map_err(|error| ControlPlaneError::Codec(error.to_string()))
-}
-
-fn check_status(response: Response<Bytes>) -> Result<Response<Bytes>, ControlPlaneError> {
-    match response.status() {
-        status if status.is_success() => Ok(response),
-        status => Err(ControlPlaneError::Status(Box::new(ErrorResponse::parse(
-            status,
-            response.body(),
-        )))),
-    }
-}
-
-fn decode<T: DeserializeOwned>(response: &[u8]) -> Result<T, ControlPlaneError> {
-    serde_json::from_slice(response).map_err(|error| ControlPlaneError::Codec(error.to_string()))
+fn go_duration(duration: Duration) -> String {
+    format!("{}s", duration.as_secs())
 }

@@ -10,10 +10,11 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use torii_api_types::members::MemberInfo;
 use torii_runtime::clock;
 
 use crate::api::{ClusterApi, Collection, FIELD_MANAGER};
-use crate::control_plane::{ControlPlaneClient, GlobalMember};
+use crate::control_plane::ControlPlaneClient;
 
 const SECRET_NAME: &str = "torii-join-tokens";
 /// Annotation on the Secret with the expiry time of each node's unused join token.
@@ -55,7 +56,7 @@ impl NodeTracker {
     }
 
     /// Records the current reachability of the members.
-    fn update(&mut self, members: &[GlobalMember], now: Instant) {
+    fn update(&mut self, members: &[MemberInfo], now: Instant) {
         let unreachable = members.iter().filter(|member| !member.reachable);
         let unreachable = unreachable.map(|member| {
             let since = self.unreachable_since.get(&member.name);
@@ -67,7 +68,7 @@ impl NodeTracker {
     }
 
     /// Returns `true` if the node is a voter and has not been unreachable for too long.
-    fn is_healthy(&self, node: &str, members: &[GlobalMember], now: Instant) -> bool {
+    fn is_healthy(&self, node: &str, members: &[MemberInfo], now: Instant) -> bool {
         let name = member_name(node);
         let is_voter = members
             .iter()
@@ -271,10 +272,11 @@ mod tests {
     #[test]
     fn member_is_presumed_lost_after_timeout() {
         let started = Instant::now();
-        let node = |voter, reachable| GlobalMember {
+        let node = |voter, reachable| MemberInfo {
             name: BOOTSTRAP_MEMBER.to_owned(),
             voter,
             reachable,
+            ..MemberInfo::default()
         };
         let mut tracker = NodeTracker::new(Vec::new());
         let mut is_healthy = |voter, reachable, after| {

@@ -128,8 +128,8 @@ async fn serve(
             Some(webhook_ca) => webhook_ca,
             None => {
                 let validator = AdmissionValidator {
-                    mode: clients.primary.status.mode(),
-                    colocated_zone: clients.zone.as_ref().map(|zone| zone.status.mode()),
+                    mode: clients.primary.mode(),
+                    colocated_zone: clients.zone.as_ref().map(|zone| zone.mode()),
                     runs_gateways: clients.zone().is_some(),
                     origin: origin.clone(),
                 };

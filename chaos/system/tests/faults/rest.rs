@@ -5,16 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::{HeaderName, Method, Request, header};
-use http_body_util::{BodyExt as _, Full};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
+use http::{HeaderName, Method, header};
 use serde_json::{Value, json};
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 use torii_local::Playground;
@@ -54,7 +45,7 @@ pub(crate) enum Condition<'a> {
 
 /// Client for the REST API of each global node. Bypasses the fault proxies.
 pub(crate) struct Rest {
-    client: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    client: reqwest::Client,
     node_urls: Vec<String>,
     token: String,
 }
@@ -73,20 +64,9 @@ impl Rest {
             ..ConnectionFlags::default()
         })
         .unwrap();
-        let mut roots = RootCertStore::empty();
-        for certificate in CertificateDer::pem_slice_iter(target.ca.as_bytes()) {
-            roots.add(certificate.unwrap()).unwrap();
-        }
-        let tls = ClientConfig::builder()
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls)
-            .https_only()
-            .enable_http1()
-            .build();
+        let client = torii_client::direct_client(&target.ca).unwrap();
         Self {
-            client: legacy::Client::builder(TokioExecutor::new()).build(connector),
+            client: client.build().unwrap(),
             node_urls: addresses
                 .map(|address| format!("https://{address}:5682"))
                 .collect(),
@@ -141,10 +121,11 @@ impl Rest {
         condition: Condition<'_>,
         body: Option<&Value>,
     ) -> Reply {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("{}{ROUTES_PATH}{path}", self.node_urls[node]))
-            .header(header::AUTHORIZATION, format!("Bearer {}", self.token))
+        let url = format!("{}{ROUTES_PATH}{path}", self.node_urls[node]);
+        let mut request = self
+            .client
+            .request(method, url)
+            .bearer_auth(&self.token)
             .header(header::CONTENT_TYPE, "application/json");
         request = match condition {
             Condition::None => request,
@@ -152,29 +133,28 @@ impl Rest {
             Condition::Etag(etag) => request.header(header::IF_MATCH, etag),
         };
         let body = body.map(Value::to_string).unwrap_or_default();
-        let request = request.body(Full::from(body)).unwrap();
         let reply = async {
-            let response = self.client.request(request).await;
-            let (head, body) = match response {
-                Ok(response) => response.into_parts(),
+            let response = match request.body(body).send().await {
+                Ok(response) => response,
                 Err(error) if error.is_connect() => return Reply::NotSent,
                 Err(_) => return Reply::NoResponse,
             };
-            let Ok(body) = body.collect().await else {
+            let (status, headers) = (response.status(), response.headers().clone());
+            let Ok(body) = response.bytes().await else {
                 return Reply::NoResponse;
             };
             let text = |name: HeaderName| {
-                let value = head.headers.get(name);
+                let value = headers.get(name);
                 let text = value.and_then(|value| value.to_str().ok());
                 text.unwrap_or_default().to_owned()
             };
             Reply::Response(RestResponse {
-                status: head.status.as_u16(),
+                status: status.as_u16(),
                 revision: text(HeaderName::from_static("x-torii-revision"))
                     .parse()
                     .unwrap_or_default(),
                 etag: text(header::ETAG),
-                body: serde_json::from_slice(&body.to_bytes()).unwrap_or_default(),
+                body: serde_json::from_slice(&body).unwrap_or_default(),
             })
         };
         // A timeout leaves the outcome unknown, because the connection may only have been slow.

@@ -46,13 +46,15 @@ pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
             "--address: the token was issued for {address}; remove the flag, or issue a token for the other address"
         )));
     }
-    let client = RestClient::new(&ControlPlaneTarget {
+    let target = ControlPlaneTarget {
         addresses: vec![api_url(peer)?],
         ca: joining.ca().to_owned(),
         token: Some(RedactedString::new(&token)),
         warnings: Vec::new(),
         origin: None,
-    })?;
+    };
+    // Raft traffic between nodes never uses a proxy either.
+    let client = RestClient::via(&target, &torii_client::ConnectVia::Direct)?;
     let response = client.join(&joining.join_request()).await?;
     joining
         .write_node_dir(response, &dir, &config.store_dir())

@@ -139,8 +139,7 @@ impl Save {
         }
         let client = connect(&self.connection, terminal)?.stale(self.stale);
         let keys = load_keys(self.key_file.as_deref(), StoreKeys::open)?;
-        let mut bytes = Vec::new();
-        client.save_backup(&mut bytes).await?;
+        let bytes = client.backup().await?;
         // Verify the download before saving it.
         let backup = Backup::read(&*bytes, None).map_err(|error| file_error(&self.file, &error))?;
         write_backup(&self.file, &backup, keys.as_ref()).map_err(|error| {

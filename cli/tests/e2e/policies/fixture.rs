@@ -4,7 +4,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use http::{HeaderName, Method, Request};
-use http_body_util::Empty;
 use torii_local::{HttpProbe, Playground, ProbeResponse, gateway, wait_until};
 
 use super::backend::Backend;
@@ -242,7 +241,7 @@ pub(super) async fn send(
     for (name, value) in headers {
         request = request.header(name, *value);
     }
-    let request = request.body(Empty::new()).unwrap();
+    let request = request.body(()).unwrap();
     probe.send(request).await
 }
 

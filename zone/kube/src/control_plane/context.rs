@@ -1,40 +1,21 @@
 //! Connects to a control plane using the context file that it writes to its data directory on first
 //! start.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use http::Uri;
-use rustls::pki_types::ServerName;
-use serde::Deserialize;
+use torii_api_types::status::Status;
 use torii_auth::tls::write_private;
-use torii_runtime::settings::is_loopback;
+use torii_client::context::{ContextError, ContextFile, ControlPlaneTarget, RedactedString};
+use torii_client::{ConnectVia, ProxyVariables};
+use torii_resource::Mode;
 
-use super::{
-    ControlPlaneClient, ControlPlaneError, ControlPlaneStatus, admin_socket, trust_bundle,
-};
-use crate::http::{Bearer, HttpsClient, parse_certificates, tls_config};
+use super::{ControlPlaneClient, ControlPlaneError, admin_socket, trust_bundle};
 
 /// Lifetime of a reissued admin token: ten years, like the initial one.
 const ADMIN_TOKEN_TTL: &str = "87600h";
 /// File with a zone's admin token. The zone reads it on startup, and the standby pod gets a copy.
 const ADMIN_TOKEN_FILE: &str = "admin-token";
-
-#[derive(Deserialize)]
-struct Contexts {
-    #[serde(default)]
-    current: Option<String>,
-    contexts: BTreeMap<String, ContextEntry>,
-}
-
-#[derive(Deserialize)]
-struct ContextEntry {
-    address: String,
-    ca: String,
-    token: String,
-}
 
 /// A control plane that has responded to a request.
 #[derive(Clone, Debug)]
@@ -46,75 +27,46 @@ pub(crate) struct ConnectedControlPlane {
     /// rotation.
     pub(super) ca_file: Option<PathBuf>,
     /// Status at the time of connecting.
-    pub(crate) status: ControlPlaneStatus,
+    pub(crate) status: Status,
 }
 
 impl ConnectedControlPlane {
+    /// Returns the control plane's mode, which determines the kinds that it accepts.
+    pub(crate) fn mode(&self) -> Mode {
+        if self.status.role == "zone" {
+            Mode::Zone(self.status.name.clone())
+        } else {
+            Mode::Global
+        }
+    }
+
     /// Connects to the control plane in a context file. Reissues the admin token if it is rejected.
     ///
     /// # Errors
     /// Returns a message if the file is invalid or the control plane does not respond.
     pub(crate) async fn connect(file: &Path) -> Result<Self, String> {
-        let context =
-            read_context(file).map_err(|reason| format!("{}: {reason}", file.display()))?;
+        let mut target = read_context(file).map_err(|error| error.to_string())?;
         let (ca_file, ca) = trust_bundle::node_trust_bundle(file).unzip();
-        let ca = ca.unwrap_or(context.ca);
-        let with_token =
-            |token| ControlPlaneClient::from_url(&context.address, ca.as_bytes(), token);
-        let mut client = with_token(context.token.clone())?;
+        target.ca = ca.unwrap_or(target.ca);
+        let via = ConnectVia::Proxy(ProxyVariables::from_env());
+        let mut client = ControlPlaneClient::new(&target, &via)?;
         let mut status = client.status().await;
         if status
             .as_ref()
             .is_err_and(ControlPlaneError::is_unauthenticated)
         {
-            client = with_token(reissue_token(file, &context.token).await?)?;
+            let old_token = target.token.as_ref().map_or("", RedactedString::expose);
+            target.token = Some(RedactedString::new(&reissue_token(file, old_token).await?));
+            client = ControlPlaneClient::new(&target, &via)?;
             status = client.status().await;
         }
         let status = status.map_err(|error| error.to_string())?;
         Ok(Self {
             client,
-            ca,
+            ca: target.ca,
             ca_file,
             status,
         })
-    }
-}
-
-impl ControlPlaneClient {
-    /// Creates a client from a URL, a PEM CA certificate and an admin token.
-    ///
-    /// # Errors
-    /// Returns a message if the URL or the CA certificate is invalid.
-    pub(crate) fn from_url(url: &str, ca: &[u8], token: String) -> Result<Self, String> {
-        let address = parse_address(url)
-            .map_err(|reason| format!("invalid control plane address {url:?}: {reason}"))?;
-        let roots = parse_certificates(ca)
-            .map_err(|reason| format!("invalid control plane CA certificate: {reason}"))?;
-        let http = HttpsClient::new(address, tls_config(roots, None)?, Bearer::Fixed(token));
-        Ok(Self::new(http))
-    }
-
-    /// Creates a client that connects to a pod's IP and verifies the certificate against the host
-    /// in `url`.
-    ///
-    /// # Errors
-    /// Returns a message if the URL or the CA certificate is invalid.
-    pub(crate) fn for_pod(
-        pod: IpAddr,
-        url: &Uri,
-        ca: &[u8],
-        token: String,
-    ) -> Result<Self, String> {
-        let port = url.port_u16().unwrap_or(443);
-        let address = format!("https://{}", SocketAddr::new(pod, port));
-        let address: Uri = address.parse().map_err(|error| format!("{error}"))?;
-        let name = url.host().unwrap_or_default().to_owned();
-        let name = ServerName::try_from(name).map_err(|error| format!("{url}: {error}"))?;
-        let roots = parse_certificates(ca)
-            .map_err(|reason| format!("invalid control plane CA certificate: {reason}"))?;
-        let tls = tls_config(roots, None)?;
-        let http = HttpsClient::with_server_name(address, name, tls, Bearer::Fixed(token));
-        Ok(Self::new(http))
     }
 }
 
@@ -153,29 +105,18 @@ async fn reissue_token(file: &Path, old_token: &str) -> Result<String, String> {
     Ok(new_token)
 }
 
-/// Parses a control plane URL. Requires HTTPS except on loopback, because requests carry the admin
-/// token.
-fn parse_address(text: &str) -> Result<Uri, String> {
-    let address: Uri = text.parse().map_err(|error| format!("{error}"))?;
-    let is_local = address.host().is_some_and(is_loopback);
-    match address.scheme_str() {
-        Some("https") => Ok(address),
-        Some("http") if is_local => Ok(address),
-        _ => Err("the token would be sent unencrypted. Use https".to_owned()),
-    }
-}
-
-fn read_context(file: &Path) -> Result<ContextEntry, String> {
-    let text = fs::read_to_string(file).map_err(|error| error.to_string())?;
-    // Disable source snippets in errors, because they could contain the token.
-    let options = serde_saphyr::options! { with_snippet: false };
-    let mut parsed: Contexts =
-        serde_saphyr::from_str_with_options(&text, options).map_err(|error| error.to_string())?;
-    let name = parsed
-        .current
-        .or_else(|| parsed.contexts.keys().next().cloned());
-    let context = name.and_then(|name| parsed.contexts.remove(&name));
-    context.ok_or_else(|| "no current context".to_owned())
+/// Reads the current context. Unlike the CLI, the controllers never write a trust bundle to it.
+fn read_context(file: &Path) -> Result<ControlPlaneTarget, ContextError> {
+    let contexts = ContextFile::load(file).map_err(|error| match error {
+        // The CLI's advice about flags does not apply.
+        ContextError::NotConfigured(path) => ContextError::Read {
+            path,
+            source: std::io::ErrorKind::NotFound.into(),
+        },
+        error => error,
+    })?;
+    let (_, context) = contexts.select(None, file)?;
+    ControlPlaneTarget::from_context(context, file.parent().unwrap_or_else(|| Path::new("")))
 }
 
 #[cfg(test)]
@@ -194,7 +135,11 @@ mod tests {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let handler = |headers: HeaderMap| async move {
             if headers["authorization"] == "Bearer second" {
-                return Json(json!({ "role": "zone", "name": "east" })).into_response();
+                return Json(Status {
+                    name: "east".to_owned(),
+                    ..Status::default()
+                })
+                .into_response();
             }
             let problem = json!({ "status": 401, "title": "no" });
             (StatusCode::UNAUTHORIZED, Json(problem)).into_response()
@@ -226,31 +171,15 @@ mod tests {
         assert_eq!(connected.status.name, "east");
         assert_eq!(server.await.unwrap(), "87600h\n");
         // The new token is saved, so neither this process nor the next pod uses the socket again.
-        assert_eq!(read_context(&file).unwrap().token, "second");
+        assert_eq!(
+            read_context(&file).unwrap().token.unwrap().expose(),
+            "second"
+        );
         assert_eq!(
             fs::read(dir.path().join(ADMIN_TOKEN_FILE)).unwrap(),
             b"second"
         );
         assert!(ConnectedControlPlane::connect(&file).await.is_ok());
-    }
-
-    #[test]
-    fn current_context_is_read_and_errors_omit_token() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("context.yaml");
-        let context = "{ address: https://10.0.0.1:5682, ca: pem, token: hush }";
-        fs::write(
-            &file,
-            format!("current: b\ncontexts:\n  a: {context}\n  b: {context}\n"),
-        )
-        .unwrap();
-        assert_eq!(
-            read_context(&file).unwrap().address,
-            "https://10.0.0.1:5682"
-        );
-        fs::write(&file, "contexts:\n  a: { address: x, token: hush }\n").unwrap();
-        let error = read_context(&file).err().unwrap();
-        assert!(error.contains("ca") && !error.contains("hush"), "{error}");
     }
 
     #[tokio::test]
@@ -261,7 +190,7 @@ mod tests {
             let context = format!("{{ address: 'http://{host}', ca: pem, token: hush }}");
             fs::write(&file, format!("contexts:\n  a: {context}\n")).unwrap();
             let error = ConnectedControlPlane::connect(&file).await.err().unwrap();
-            assert_eq!(error.contains("sent unencrypted"), unencrypted, "{error}");
+            assert_eq!(error.contains("unencrypted"), unencrypted, "{error}");
         }
     }
 }

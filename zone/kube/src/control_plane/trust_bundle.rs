@@ -6,15 +6,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use http::Method;
-use serde_json::json;
 use torii_auth::local_ca::CA_CERTIFICATE;
 
-use super::{ConnectedControlPlane, ControlPlaneClient, ControlPlaneError};
-
-/// Response header with the digest of the global trust bundle. Only sent once the bundle has
-/// changed from the initial CA.
-const TRUST_BUNDLE_HEADER: &str = "torii-trust-bundle";
+use super::{ConnectedControlPlane, ControlPlaneError};
 
 /// Returns the path and PEM contents of the trust bundle of the global node next to a context file.
 /// `None` if there is no node, as in a zone.
@@ -22,16 +16,6 @@ pub(super) fn node_trust_bundle(context: &Path) -> Option<(PathBuf, String)> {
     let file = context.with_file_name("node").join(CA_CERTIFICATE);
     let pem = fs::read_to_string(&file).ok()?;
     Some((file, pem))
-}
-
-impl ControlPlaneClient {
-    /// Checks that the control plane responds. Returns the trust bundle digest from the response,
-    /// if any.
-    pub(crate) async fn ping(&self) -> Result<Option<String>, ControlPlaneError> {
-        let response = self.send(Method::GET, "/", None).await?;
-        let digest = response.headers().get(TRUST_BUNDLE_HEADER);
-        Ok(digest.and_then(|digest| Some(digest.to_str().ok()?.to_owned())))
-    }
 }
 
 impl ConnectedControlPlane {
@@ -49,15 +33,15 @@ impl ConnectedControlPlane {
         if self.ca_file.is_none() {
             return Ok(());
         }
-        let (path, body) = ("/torii/ca/ack", json!({ "digest": digest }));
-        let response = self.client.send(Method::POST, path, Some(&body)).await;
-        response.map(drop)
+        Ok(self.client.rest.ack_trust_bundle(digest.to_owned()).await?)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use axum::{Json, Router};
+    use serde_json::json;
+    use torii_api_types::status::Status;
     use torii_auth::tls::Ca;
 
     use super::*;
@@ -66,7 +50,7 @@ mod tests {
     async fn node_trust_bundle_overrides_context_ca() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
-        let router = Router::new().fallback(async || Json(json!({ "role": "global" })));
+        let router = Router::new().fallback(async || Json(Status::default()));
         tokio::spawn(async move { axum::serve(listener, router).await });
         let [old, new] = ["old", "new"].map(|name| {
             let ca = Ca::generate(name, jiff::Timestamp::now()).unwrap();

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use torii_resource::Kind as _;
-use torii_resource::kinds::Mesh;
+use torii_api_types::watch::WatchEvent;
+use torii_resource::Revision;
 use torii_runtime::Backoff;
 
-use super::{ChangeBatch, ControlPlaneClient, ControlPlaneError};
+use super::{ControlPlaneClient, ControlPlaneError};
 
 impl ControlPlaneClient {
     /// Passes all changes to `kinds` to `on_change` until it returns `false`. An empty `kinds`
@@ -14,7 +14,7 @@ impl ControlPlaneClient {
     pub(crate) async fn watch<F, T>(self, kinds: &'static [&'static str], mut on_change: T)
     where
         F: Future<Output = bool> + Send,
-        T: FnMut(ChangeBatch) -> F + Send,
+        T: FnMut(WatchEvent) -> F + Send,
     {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
         let mut after = None;
@@ -28,7 +28,7 @@ impl ControlPlaneClient {
             match batch {
                 Ok(batch) => {
                     backoff.reset();
-                    after = Some(batch.revision);
+                    after = Some(batch.revision.0);
                     if !on_change(batch).await {
                         return;
                     }
@@ -41,11 +41,9 @@ impl ControlPlaneClient {
         }
     }
 
-    async fn current_revision(&self) -> Result<ChangeBatch, ControlPlaneError> {
-        let (_, revision) = self.list(&Mesh::DESCRIPTOR).await?;
-        Ok(ChangeBatch {
-            revision,
-            ..ChangeBatch::default()
-        })
+    async fn current_revision(&self) -> Result<WatchEvent, ControlPlaneError> {
+        let revision = Revision(self.rest.revision().await?);
+        // Only the revision is used, so the epoch is left unknown.
+        Ok(WatchEvent::progress(0, revision))
     }
 }

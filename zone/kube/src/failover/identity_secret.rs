@@ -156,7 +156,7 @@ impl ZoneIdentitySecret {
     /// Returns a message if the Secret lacks valid credentials.
     pub(super) fn client(&self, address: &Uri) -> Result<ControlPlaneClient, String> {
         let (ca, token) = self.credentials()?;
-        ControlPlaneClient::from_url(&address.to_string(), ca, token)
+        ControlPlaneClient::from_url(&address.to_string(), ca, &token)
     }
 
     /// Returns a client for the control plane in a specific pod. `address` is the URL of the
@@ -170,7 +170,7 @@ impl ZoneIdentitySecret {
         address: &Uri,
     ) -> Result<ControlPlaneClient, String> {
         let (ca, token) = self.credentials()?;
-        ControlPlaneClient::for_pod(pod, address, ca, token)
+        ControlPlaneClient::for_pod(pod, &address.to_string(), ca, &token)
     }
 
     /// Returns the CA certificate and the admin token.

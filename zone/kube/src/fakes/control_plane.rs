@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use serde_json::{Value, json};
 use tokio::sync::watch;
+use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone, Status};
 
 use crate::control_plane::ControlPlaneClient;
 
@@ -32,7 +33,13 @@ impl FakeControlPlane {
             key_serial: watch::Sender::new(1),
         };
         let router = Router::new().fallback(handle).with_state(fake.clone());
-        (fake, ControlPlaneClient::new(super::serve(router).await))
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        (
+            fake,
+            ControlPlaneClient::from_url(&url, b"", "a.b.c").unwrap(),
+        )
     }
 
     /// Waits until the request log contains `line`.
@@ -63,13 +70,31 @@ impl FakeControlPlane {
     }
 }
 
+/// Returns the status of a zone whose only proxy has acknowledged revision 7.
+fn status() -> Status {
+    let proxy = ReportedProxy {
+        id: "default/a".to_owned(),
+        state: ProxyState::Acknowledged,
+        acknowledged: 7,
+        ..ReportedProxy::default()
+    };
+    Status {
+        role: "zone".to_owned(),
+        name: "east".to_owned(),
+        zones: vec![ReportedZone {
+            proxies: vec![proxy],
+            ..ReportedZone::default()
+        }],
+        ..Status::default()
+    }
+}
+
 async fn handle(
     State(fake): State<FakeControlPlane>,
     method: Method,
     uri: Uri,
     body: Bytes,
 ) -> Response {
-    let zones = json!([{ "name": "east", "proxies": [{ "id": "default/a", "state": "acknowledged", "acknowledged": 7 }] }]);
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let response = match (method, uri.path()) {
         (Method::GET, "/dataplanes") => {
@@ -80,7 +105,7 @@ async fn handle(
             let labels = json!({ "torii.io/zone-namespace": "east.torii-system" });
             json!({ "items": [{ "type": "ZoneEgress", "name": "before", "labels": labels }] })
         }
-        (Method::GET, "/torii/status") => json!({ "role": "zone", "name": "east", "zones": zones }),
+        (Method::GET, "/torii/status") => json!(status()),
         // The key serial doubles as the revision of Secrets.
         (Method::GET, "/secrets") => {
             let serial = *fake.key_serial.borrow();
@@ -96,7 +121,8 @@ async fn handle(
         (Method::GET, "/torii/watch") if uri.query() == Some("after=1&kind=Secret") => {
             let mut key = fake.key_serial.subscribe();
             key.wait_for(|serial| *serial > 1).await.unwrap();
-            return "{\"revision\": 2, \"resync\": true, \"changes\": []}\n".into_response();
+            return "{\"revision\": 2, \"epoch\": 1, \"resync\": true, \"changes\": []}\n"
+                .into_response();
         }
         // No other resources change.
         (Method::GET, "/torii/watch") => std::future::pending().await,
@@ -123,7 +149,8 @@ async fn handle(
                     item["kind"], item["metadata"]["name"]
                 ));
             }
-            json!({ "revision": 7, "documents": vec![json!({ "outcome": "Created" }); items.len()] })
+            let created = json!({ "document": 0, "type": "", "name": "", "outcome": "Created" });
+            json!({ "revision": 7, "documents": vec![created; items.len()] })
         }
         (method, path) => {
             fake.record(format!("{method} {path}"));

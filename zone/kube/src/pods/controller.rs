@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use torii_api_types::watch::WatchEvent;
 use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::{Kind as _, ResourceKey};
 
@@ -20,7 +21,7 @@ use super::observed::SlimPod;
 use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
 use super::token_issuer::PodTokenIssuer;
 use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
-use crate::control_plane::{ChangeBatch, ControlPlaneClient, ProxyKeys};
+use crate::control_plane::{ControlPlaneClient, ProxyKeys};
 use crate::events::{EventRecorder, InvolvedObject};
 use crate::resource_sync::{ClusterOrigin, SyncState};
 use crate::work_queue::WorkQueue;
@@ -48,7 +49,7 @@ pub(crate) struct PodContext {
 
 enum ControllerEvent {
     Cluster(Box<CacheEvent>),
-    ControlPlane(ChangeBatch),
+    ControlPlane(WatchEvent),
     Keys(ProxyKeys),
 }
 
@@ -190,7 +191,7 @@ impl PodController {
         } = match event {
             ControllerEvent::ControlPlane(changes) => {
                 let mut changed = changes.changes.iter();
-                if changed.any(|change| change.kind == Mesh::DESCRIPTOR.name) {
+                if changed.any(|change| change.r#type == Mesh::DESCRIPTOR.name) {
                     self.tokens.retry_failed();
                 }
                 return self.sync.on_control_plane_changes(&changes);

@@ -5,6 +5,8 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use torii_api_types::status::Status;
+use torii_api_types::watch::WatchEvent;
 use torii_resource::kinds::{GlobalSecret, Secret};
 use torii_resource::{Descriptor, Kind as _, Mode};
 use torii_runtime::clock;
@@ -14,7 +16,7 @@ use super::secret_type;
 use super::state::SyncState;
 use super::status_poll::PollSchedule;
 use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
-use crate::control_plane::{ChangeBatch, ControlPlaneClient, ControlPlaneStatus};
+use crate::control_plane::ControlPlaneClient;
 use crate::crds;
 use crate::events::EventRecorder;
 
@@ -36,7 +38,7 @@ pub(crate) struct ResourceSyncContext {
 /// Event from the API server or the control plane.
 enum SyncEvent {
     Objects(&'static Descriptor, WatcherEvent<Value>),
-    ControlPlane(ChangeBatch),
+    ControlPlane(WatchEvent),
 }
 
 /// Syncs objects to the control plane and updates their status. Returns only if a watch task fails.
@@ -56,7 +58,7 @@ pub(crate) async fn run(context: ResourceSyncContext) {
         async move { tx.send(SyncEvent::ControlPlane(changes)).await.is_ok() }
     }));
     let mut state = SyncState::new(context.origin.clone());
-    let mut cp_status = ControlPlaneStatus::default();
+    let mut cp_status = Status::default();
     let mut schedule = PollSchedule::new(Instant::now());
     loop {
         let next_poll = schedule.next_poll_at();

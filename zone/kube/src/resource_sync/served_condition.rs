@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use torii_api_types::status::{ProxyState, ReportedProblem, ReportedProxy, Severity, Status};
 use torii_resource::ResourceKey;
 
 use crate::conditions::{ConditionStatus, StatusCondition};
-use crate::control_plane::{ControlPlaneStatus, ProblemInfo, ProxyInfo};
 
 pub(super) const SERVED: &str = "Served";
 /// Maximum number of proxies or problems listed in a message.
@@ -19,18 +19,18 @@ pub(super) fn unserved_condition(reason: &'static str) -> StatusCondition {
 
 /// Returns the problems that prevent a resource from being served, fully or in part.
 pub(super) fn blocking_problems<'a>(
-    cp_status: &'a ControlPlaneStatus,
+    cp_status: &'a Status,
     key: &ResourceKey,
-) -> impl Iterator<Item = &'a ProblemInfo> {
+) -> impl Iterator<Item = &'a ReportedProblem> {
     let name = key.to_string();
     let problems = cp_status.zones.iter().flat_map(|zone| &zone.problems);
-    problems.filter(move |problem| problem.resource == name && problem.severity != "notice")
+    problems.filter(move |problem| problem.resource == name && problem.severity != Severity::Notice)
 }
 
 /// Returns how many of the mesh's proxies have ACKed `revision`, e.g. `2/3`, and a `Served`
 /// condition that explains the rest.
 pub(super) fn served_status(
-    cp_status: &ControlPlaneStatus,
+    cp_status: &Status,
     key: &ResourceKey,
     revision: u64,
 ) -> (String, StatusCondition) {
@@ -48,15 +48,15 @@ pub(super) fn served_status(
     } else {
         revision
     };
-    let (acked, unacked): (Vec<&ProxyInfo>, Vec<&ProxyInfo>) = proxies
-        .iter()
-        .copied()
-        .partition(|proxy| proxy.state == "acknowledged" && proxy.acknowledged >= min_revision);
+    let (acked, unacked): (Vec<&ReportedProxy>, Vec<&ReportedProxy>) =
+        proxies.iter().copied().partition(|proxy| {
+            proxy.state == ProxyState::Acknowledged && proxy.acknowledged >= min_revision
+        });
     let count = format!("{}/{}", acked.len(), proxies.len());
     let nacked = unacked
         .iter()
         .find_map(|proxy| Some((&proxy.id, proxy.rejections.first()?)));
-    let describe = |problem: &ProblemInfo| {
+    let describe = |problem: &ReportedProblem| {
         let colon = if problem.field.is_empty() { "" } else { ": " };
         format!("{}{colon}{}", problem.field, problem.reason)
     };
@@ -90,7 +90,9 @@ pub(super) fn served_status(
             format!("all proxies have acknowledged revision {revision}"),
         )
     } else {
-        let any_disconnected = unacked.iter().any(|proxy| proxy.state == "disconnected");
+        let any_disconnected = unacked
+            .iter()
+            .any(|proxy| proxy.state == ProxyState::Disconnected);
         let (status, reason) = if any_disconnected {
             (ConditionStatus::False, "ProxyDisconnected")
         } else {
@@ -111,58 +113,73 @@ pub(super) fn served_status(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use torii_api_types::status::{ReportedRejection, ReportedZone};
 
     use super::*;
 
     fn evaluate(
-        proxies: serde_json::Value,
-        problems: serde_json::Value,
+        proxies: Vec<ReportedProxy>,
+        problems: Vec<ReportedProblem>,
     ) -> (String, &'static str, String) {
-        let zones = json!([{ "name": "east", "proxies": proxies, "problems": problems }]);
-        let cp_status =
-            serde_json::from_value(json!({ "role": "global", "zones": zones })).unwrap();
+        let cp_status = Status {
+            role: "global".to_owned(),
+            zones: vec![ReportedZone {
+                proxies,
+                problems,
+                ..ReportedZone::default()
+            }],
+            ..Status::default()
+        };
         let key = ResourceKey::new("MeshGateway", "default", "edge");
         let (count, condition) = served_status(&cp_status, &key, 7);
         (count, condition.reason, condition.message)
     }
 
+    fn proxy(id: &str, state: ProxyState, acknowledged: u64) -> ReportedProxy {
+        ReportedProxy {
+            id: id.to_owned(),
+            state,
+            acknowledged,
+            ..ReportedProxy::default()
+        }
+    }
+
     #[test]
     fn served_is_true_when_all_mesh_proxies_ack_revision() {
-        let proxy = |id: &str, state: &str, revision| json!({ "id": id, "state": state, "acknowledged": revision });
-        let other = proxy("other/a", "disconnected", 0);
+        let other = proxy("other/a", ProxyState::Disconnected, 0);
+        let current = proxy("default/a", ProxyState::Acknowledged, 7);
+        let behind = proxy("default/b", ProxyState::Acknowledged, 6);
+        let disconnected = proxy("default/a", ProxyState::Disconnected, 7);
         let rows = [
-            (json!([other]), ("0/0", "NoProxies")),
-            (
-                json!([other, proxy("default/a", "acknowledged", 7)]),
-                ("1/1", "Served"),
-            ),
-            (
-                json!([
-                    proxy("default/a", "acknowledged", 7),
-                    proxy("default/b", "acknowledged", 6)
-                ]),
-                ("1/2", "Pending"),
-            ),
-            (
-                json!([proxy("default/a", "disconnected", 7)]),
-                ("0/1", "ProxyDisconnected"),
-            ),
+            (vec![other.clone()], ("0/0", "NoProxies")),
+            (vec![other, current.clone()], ("1/1", "Served")),
+            (vec![current, behind], ("1/2", "Pending")),
+            (vec![disconnected], ("0/1", "ProxyDisconnected")),
         ];
         for (proxies, expected) in rows {
-            let (count, reason, message) = evaluate(proxies, json!([]));
+            let (count, reason, message) = evaluate(proxies, Vec::new());
             assert_eq!((count.as_str(), reason), expected, "{message}");
         }
     }
 
     #[test]
     fn envoy_nack_takes_precedence_over_problems() {
-        let rejected = json!([{ "id": "default/a", "state": "rejected", "rejections": [{ "message": "bad regex" }] }]);
-        let problem = json!([{ "severity": "outage", "resource": "MeshGateway default/edge", "field": "conf", "reason": "no" }]);
+        let mut rejected = proxy("default/a", ProxyState::Rejected, 0);
+        rejected.rejections.push(ReportedRejection {
+            message: "bad regex".to_owned(),
+            ..ReportedRejection::default()
+        });
+        let problem = ReportedProblem {
+            severity: Severity::Outage,
+            resource: "MeshGateway default/edge".to_owned(),
+            field: "conf".to_owned(),
+            reason: "no".to_owned(),
+            ..ReportedProblem::default()
+        };
         assert_eq!(
-            evaluate(rejected, problem.clone()).2,
+            evaluate(vec![rejected], vec![problem.clone()]).2,
             "default/a: Envoy rejected the configuration: bad regex"
         );
-        assert_eq!(evaluate(json!([]), problem).2, "conf: no");
+        assert_eq!(evaluate(Vec::new(), vec![problem]).2, "conf: no");
     }
 }

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::time::Instant;
+use torii_api_types::watch::WatchEvent;
+use torii_client::ProblemDetails;
 use torii_resource::kinds::{Mesh, ZoneIngress};
-use torii_resource::{Descriptor, Kind as _, ResourceKey};
+use torii_resource::{Descriptor, Kind as _, Outcome, ResourceKey};
 
 use super::convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject, is_pod_dataplane};
 use crate::api::WatcherEvent;
-use crate::control_plane::{ChangeBatch, ControlPlaneClient, ControlPlaneError};
+use crate::control_plane::{ControlPlaneClient, ControlPlaneError};
 use crate::work_queue::WorkQueue;
 
 use entry::{Entry, MAX_BACKOFF, backoff_delay};
@@ -121,7 +123,7 @@ impl SyncState {
 
     /// Handles control plane changes. Schedules a rewrite of each object whose resource was changed
     /// by another writer.
-    pub(crate) fn on_control_plane_changes(&mut self, changes: &ChangeBatch) {
+    pub(crate) fn on_control_plane_changes(&mut self, changes: &WatchEvent) {
         let now = Instant::now();
         if !self.gc_blocked.is_empty() {
             self.gc_retry_at.get_or_insert(now + DELETE_RETRY_DELAY);
@@ -129,11 +131,11 @@ impl SyncState {
         let changed: BTreeSet<_> = changes
             .changes
             .iter()
-            .map(|change| ResourceKey::new(&change.kind, &change.mesh, &change.name))
+            .map(|change| ResourceKey::new(&change.r#type, &change.mesh, &change.name))
             .collect();
         for (id, entry) in &mut self.entries {
             // Ignore changes that precede this controller's last write.
-            let is_stale = (entry.revision).is_some_and(|written| written >= changes.revision);
+            let is_stale = (entry.revision).is_some_and(|written| written >= changes.revision.0);
             if !changes.resync && (is_stale || !entry.is_affected_by(&changed)) {
                 continue;
             }
@@ -387,9 +389,9 @@ impl SyncState {
                 // restore or a reinstall.
                 let revision = previous
                     .filter(|previous| {
-                        result.outcome == "Unchanged" && *previous <= applied.revision
+                        result.outcome == Outcome::Unchanged && *previous <= applied.revision.0
                     })
-                    .unwrap_or(applied.revision);
+                    .unwrap_or(applied.revision.0);
                 (
                     entry.revision,
                     entry.rejection,
@@ -398,7 +400,7 @@ impl SyncState {
                 ) = (Some(revision), None, None, 0);
                 entry.stored = true;
                 entry.written_at = Some(Instant::now());
-                entry.is_new = result.outcome == "Created";
+                entry.is_new = result.outcome == Outcome::Created;
                 self.new_results.insert(id.clone());
             }
         }
@@ -432,7 +434,7 @@ impl SyncState {
             let entry = self.entries.get(&id)?;
             Some(ApplyResult {
                 is_new: entry.is_new,
-                rejection: entry.rejection.as_ref().map(ToString::to_string),
+                rejection: entry.rejection.as_ref().map(ProblemDetails::summary),
                 namespace: id.1,
                 name: id.2,
             })

@@ -6,12 +6,13 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use torii_api_types::status::Status;
+use torii_client::ProblemDetails;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
 
 use super::ObjectId;
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
-use crate::control_plane::{ControlPlaneStatus, ErrorResponse};
 use crate::events::InvolvedObject;
 use crate::resource_sync::convert::ConvertedObject;
 use crate::resource_sync::secret_type;
@@ -43,7 +44,7 @@ pub(super) struct Entry {
     /// Whether the last write created the resource.
     pub(super) is_new: bool,
     /// Error response to the last write. `None` if the write succeeded or has not been attempted.
-    pub(super) rejection: Option<ErrorResponse>,
+    pub(super) rejection: Option<ProblemDetails>,
     /// Time of the next write. `None` if no write is scheduled.
     pub(super) next_write_at: Option<Instant>,
     pub(super) failures: u32,
@@ -113,7 +114,7 @@ impl Entry {
     }
 
     /// Returns the name of the missing Secret that prevents this resource from being served.
-    pub(super) fn missing_secret(&self, cp_status: &ControlPlaneStatus) -> Option<&str> {
+    pub(super) fn missing_secret(&self, cp_status: &Status) -> Option<&str> {
         let spec = &self.converted.document["spec"];
         blocking_problems(cp_status, self.key.as_ref()?)
             .find_map(|problem| secret_type::referenced_secret(spec, &problem.field))
@@ -123,7 +124,7 @@ impl Entry {
     /// propagation is still pending.
     pub(super) fn build_status(
         &self,
-        cp_status: &ControlPlaneStatus,
+        cp_status: &Status,
         hint: &str,
         now: Timestamp,
     ) -> (Value, bool) {
@@ -140,7 +141,7 @@ impl Entry {
                 ACCEPTED,
                 ConditionStatus::False,
                 reason,
-                problem.to_string(),
+                problem.summary(),
             )];
             updates.extend(self.is_servable().then(|| unserved_condition(reason)));
             let conditions = merge_conditions(status, &updates, generation, now);

@@ -6,10 +6,10 @@ use futures::StreamExt as _;
 use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::Instant;
+use torii_api_types::status::Status;
 
 use super::SyncState;
 use crate::api::{ClusterApi, Collection};
-use crate::control_plane::ControlPlaneStatus;
 use crate::crds::plural;
 use crate::events::EventRecorder;
 use crate::resource_sync::secret_type;
@@ -57,7 +57,7 @@ impl SyncState {
     pub(crate) async fn update_statuses(
         &mut self,
         (api, events): (&ClusterApi, &EventRecorder),
-        cp_status: &ControlPlaneStatus,
+        cp_status: &Status,
         now: Timestamp,
     ) -> bool {
         self.queue_all_if_due(Instant::now());

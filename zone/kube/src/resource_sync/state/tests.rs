@@ -1,9 +1,11 @@
 use serde_json::json;
+use torii_api_types::watch::WatchChange;
+use torii_client::ClientError;
+use torii_resource::Revision;
 use torii_resource::kinds::{Dataplane, MeshGateway};
 
 use super::status::REFRESH_ALL_DELAY;
 use super::*;
-use crate::control_plane::{ChangedResource, ErrorResponse};
 
 fn new_state() -> SyncState {
     SyncState::new(ClusterOrigin {
@@ -15,10 +17,14 @@ fn new_state() -> SyncState {
 /// Simulates a change to a resource by another writer.
 fn change(state: &mut SyncState, revision: u64, kind: &str, mesh: &str, name: &str) {
     let [kind, mesh, name] = [kind, mesh, name].map(str::to_owned);
-    state.on_control_plane_changes(&ChangeBatch {
-        revision,
-        resync: false,
-        changes: vec![ChangedResource { kind, mesh, name }],
+    state.on_control_plane_changes(&WatchEvent {
+        changes: vec![WatchChange {
+            r#type: kind,
+            mesh,
+            name,
+            resource: None,
+        }],
+        ..WatchEvent::progress(1, Revision(revision))
     });
 }
 
@@ -70,10 +76,10 @@ async fn rejected_object_is_retried_when_its_mesh_appears() {
     let object = json!({ "metadata": { "name": "edge" }, "mesh": "shop", "spec": {} });
     state.on_object_event(&MeshGateway::DESCRIPTOR, WatcherEvent::Applied(object));
     let id = state.entries.keys().next().unwrap().clone();
-    let rejection = ControlPlaneError::Status(Box::new(ErrorResponse {
+    let rejection = ControlPlaneError::from(ClientError::Rejected(Box::new(ProblemDetails {
         status: 404,
-        ..ErrorResponse::default()
-    }));
+        ..ProblemDetails::default()
+    })));
     for _ in 0..10 {
         state.schedule_retry(std::slice::from_ref(&id), &rejection);
     }
@@ -85,7 +91,7 @@ async fn rejected_object_is_retried_when_its_mesh_appears() {
 
     // An unavailable control plane recovers for all objects together, so the backoff limit is
     // lower.
-    let unavailable = ControlPlaneError::Codec("no leader".to_owned());
+    let unavailable = ControlPlaneError::from(ClientError::Unreachable(Vec::new()));
     state.schedule_retry(&[id], &unavailable);
     assert_eq!(next_write_delay(&state), Some(MAX_UNAVAILABLE_BACKOFF));
 }
