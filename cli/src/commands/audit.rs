@@ -8,7 +8,6 @@ use torii_store::{Digest, Outcome};
 
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
-use torii_api::admin::audit::AuditPage;
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
 use torii_runtime::duration::DurationArg;
@@ -173,14 +172,14 @@ struct AuditLog {
 
 impl AuditLog {
     async fn read(client: &RestClient, after: Revision) -> Result<Self, Failure> {
-        let mut page = client.audit::<AuditPage>(after).await?;
+        let mut page = client.audit(after).await?;
         let mut log = Self {
             previous_hash: page.before,
             records: std::mem::take(&mut page.records),
         };
         while page.more {
             let last_revision = log.records.last().map_or(after, |record| record.revision);
-            page = client.audit::<AuditPage>(last_revision).await?;
+            page = client.audit(last_revision).await?;
             log.records.append(&mut page.records);
         }
         Ok(log)

@@ -9,7 +9,6 @@ use torii_store::state::audit::AuditRecord;
 
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, issue, print, print_document};
-use torii_api::admin::audit::AuditPage;
 use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
 
@@ -126,7 +125,7 @@ async fn latest_changes(
     let mut lines = Vec::new();
     let mut after = Revision::ZERO;
     loop {
-        let page = match client.audit::<AuditPage>(after).await {
+        let page = match client.audit(after).await {
             Ok(page) => page,
             Err(ClientError::Rejected(problem)) if problem.status == 403 => return Ok(None),
             Err(error) => return Err(error.into()),

@@ -55,10 +55,10 @@ fn parse_tag(text: &str) -> Result<(String, String), String> {
 }
 
 /// Groups values by key, preserving their order.
-fn group_by_key(tags: &[(String, String)]) -> BTreeMap<&str, Vec<&str>> {
-    let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+fn group_by_key(tags: &[(String, String)]) -> BTreeMap<String, Vec<String>> {
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (key, value) in tags {
-        groups.entry(key).or_default().push(value);
+        groups.entry(key.clone()).or_default().push(value.clone());
     }
     groups
 }

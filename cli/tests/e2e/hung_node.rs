@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use tokio::sync::mpsc;
+use torii_api_types::tokens::UserTokenRequest;
+use torii_api_types::watch::WatchChange;
 use torii_client::{ClientError, RestClient};
 use torii_local::{Playground, wait_until};
 use torii_resource::registry;
@@ -59,7 +61,7 @@ async fn clients_leave_stopped_follower_and_stopped_leader() {
         let (sender, mut changes) = mpsc::unbounded_channel();
         let after = watcher.revision().await.unwrap();
         let watch = tokio::spawn(async move {
-            let on_change = |_, change: torii_api_types::watch::WatchChange| {
+            let on_change = |_, change: WatchChange| {
                 sender.send(change.name).unwrap();
                 Ok::<_, ClientError>(())
             };
@@ -74,11 +76,15 @@ async fn clients_leave_stopped_follower_and_stopped_leader() {
         let _ = std::fs::remove_dir_all(&cache);
 
         first.freeze(true).await;
-        let claims = serde_json::json!({"name": "jo", "validFor": "1h"});
+        let user = UserTokenRequest {
+            name: "jo".to_owned(),
+            groups: None,
+            valid_for: "1h".to_owned(),
+        };
         let (_, listed, token, meshes, change) = tokio::join!(
             before_timeouts("apply", apply("after")),
             before_timeouts("list", reader.list(kind, None)),
-            before_timeouts("token", issuer.issue_token("user", &claims)),
+            before_timeouts("token", issuer.issue_user_token(&user)),
             before_timeouts("torii get", playground.torii(&["get", "meshes"], "")),
             before_timeouts("watch", changes.recv()),
         );

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use torii_api::admin::audit::AuditPage;
 use torii_local::{Playground, route_with_header};
 use torii_resource::Revision;
 
@@ -132,11 +131,7 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
         .client()
         .unwrap()
         .with_retry_timeout(Duration::ZERO);
-    let error = client
-        .audit::<AuditPage>(Revision::ZERO)
-        .await
-        .unwrap_err()
-        .to_string();
+    let error = client.audit(Revision::ZERO).await.unwrap_err().to_string();
     assert!(error.contains("--stale"), "{error}");
     playground.stop().await;
 

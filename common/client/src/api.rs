@@ -1,4 +1,4 @@
-//! REST calls for resources, tokens, status and inspection.
+//! REST calls for resources, status and inspection.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Method;
 use http::header::{HeaderValue, IF_MATCH};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
 use torii_api_types::batch::{AppliedBatch, AppliedDocument};
+use torii_api_types::resources::ResourceList;
 use torii_api_types::status::{SecretPlacement, Status};
 use torii_render::{
     ConfigDocument, ExplainRequest, Explanation, OutboundExplanation, OutboundQuery,
@@ -250,13 +251,11 @@ impl RestClient {
         let path =
             self.with_read_options(format!("{}?size={PAGE_SIZE}", collection_path(kind, mesh)));
         let first_page = self.request(&HttpRequest::get(&path)).await?;
-        let ListPage {
-            mut items,
-            mut next,
-        } = first_page.decode()?;
+        let page: ResourceList<Value> = first_page.decode()?;
+        let (mut items, mut next) = (page.items, page.next);
         while let Some(offset) = next.as_deref().and_then(next_offset) {
             let request = HttpRequest::get(format!("{path}&offset={offset}"));
-            let page: ListPage = self.call(request).await?;
+            let page: ResourceList<Value> = self.call(request).await?;
             items.extend(page.items);
             next = page.next;
         }
@@ -283,24 +282,6 @@ impl RestClient {
             .request(&HttpRequest::new(Method::DELETE, path))
             .await?;
         Ok(response.revision().ok())
-    }
-
-    /// Issues a token. `kind` is `zone`, `dataplane` or `user` (control-plane-api §10.1).
-    ///
-    /// # Errors
-    /// Fails if the request is rejected.
-    pub async fn issue_token(&self, kind: &str, claims: &Value) -> Result<String, ClientError> {
-        // Safe to retry because a token that was never delivered is harmless.
-        let request = HttpRequest::idempotent_post(format!("/tokens/{kind}")).json(claims)?;
-        let response = self.request(&request).await?;
-        let token = String::from_utf8_lossy(&response.http.body)
-            .trim()
-            .to_owned();
-        if token.split('.').count() == 3 {
-            Ok(token)
-        } else {
-            Err(response.invalid("the response contains no token"))
-        }
     }
 
     /// Returns the status of the control plane and of its zones and proxies.
@@ -388,14 +369,6 @@ struct ObjectList<'a> {
     api_version: &'static str,
     kind: &'static str,
     items: &'a [Value],
-}
-
-#[derive(Deserialize)]
-struct ListPage {
-    #[serde(default)]
-    items: Vec<Value>,
-    #[serde(default)]
-    next: Option<String>,
 }
 
 /// Extracts the `offset` parameter, still percent-encoded, from a page's `next` URL.

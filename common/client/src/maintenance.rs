@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http::Method;
-use serde::de::DeserializeOwned;
+use torii_api_types::audit::AuditPage;
 use torii_api_types::maintenance::StoreKeyList;
 use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
 use torii_resource::Revision;
@@ -14,11 +14,7 @@ impl RestClient {
     ///
     /// # Errors
     /// Fails if the request fails.
-    // Generic because audit records are store types, and this crate does not depend on the store.
-    pub async fn audit<Page: DeserializeOwned>(
-        &self,
-        after: Revision,
-    ) -> Result<Page, ClientError> {
+    pub async fn audit(&self, after: Revision) -> Result<AuditPage, ClientError> {
         let path = self.with_read_options(format!("/torii/audit?after={after}"));
         self.call(HttpRequest::get(path)).await
     }

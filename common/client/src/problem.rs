@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use serde::Deserialize;
 use torii_api_types::messages::{PAGE_NOT_FOUND, READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
+use torii_api_types::problem::{Parameter, ProblemDocument};
 
 /// Error title for a mesh that does not exist (control-plane-api §7).
 const MESH_NOT_FOUND_TITLE: &str = "Failed to retrieve Mesh";
@@ -32,29 +32,6 @@ pub struct InvalidParameter {
     pub location: String,
 }
 
-#[derive(Deserialize)]
-struct ProblemDocument {
-    title: String,
-    #[serde(default)]
-    detail: String,
-    #[serde(default)]
-    details: String,
-    #[serde(default)]
-    invalid_parameters: Vec<ParameterDocument>,
-}
-
-#[derive(Deserialize)]
-struct ParameterDocument {
-    #[serde(default)]
-    field: String,
-    #[serde(default)]
-    reason: String,
-    #[serde(default)]
-    document: Option<usize>,
-    #[serde(default)]
-    resource: Option<String>,
-}
-
 impl ProblemDetails {
     /// Parses a response with status 400 or above. `locate` maps a zero-based document index and a
     /// field path to a source location.
@@ -71,7 +48,7 @@ impl ProblemDetails {
                 parameters: document
                     .invalid_parameters
                     .into_iter()
-                    .map(|entry| entry.into_parameter(&locate))
+                    .map(|entry| InvalidParameter::locate(entry, &locate))
                     .collect(),
             },
             Err(_) => Self::from_plain_text(status, body),
@@ -127,15 +104,17 @@ impl ProblemDetails {
     }
 }
 
-impl ParameterDocument {
-    fn into_parameter(self, locate: impl Fn(usize, &str) -> String) -> InvalidParameter {
+impl InvalidParameter {
+    fn locate(parameter: Parameter, locate: impl Fn(usize, &str) -> String) -> Self {
         let mut parts: Vec<String> = Vec::new();
-        let location = self.document.map(|document| locate(document, &self.field));
+        let location = parameter
+            .document
+            .map(|document| locate(document, &parameter.field));
         parts.extend(location.filter(|text| !text.is_empty()));
-        parts.extend(self.resource);
-        InvalidParameter {
-            field: self.field,
-            reason: self.reason,
+        parts.extend(parameter.resource);
+        Self {
+            field: parameter.field,
+            reason: parameter.reason,
             location: parts.join(": "),
         }
     }

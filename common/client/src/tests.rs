@@ -5,6 +5,7 @@ use std::time::Duration;
 use http::Method;
 use serde_json::json;
 use tokio::net::TcpListener;
+use torii_api_types::tokens::ZoneTokenRequest;
 use torii_api_types::watch::{WatchChange, WatchEvent};
 use torii_resource::{Revision, registry};
 
@@ -230,7 +231,7 @@ async fn reads_include_revision_and_consistency() {
     client.get(mesh(), "", "a").await.unwrap();
     client.list(mesh(), None).await.unwrap();
     client.backup().await.unwrap();
-    let _ = client.audit::<serde_json::Value>(Revision(3)).await;
+    let _ = client.audit(Revision(3)).await;
     let _ = client.hostnames().await;
     let paths: Vec<_> = node
         .requests()
@@ -297,13 +298,13 @@ async fn issue_token_rejects_malformed_response() {
     let client = client(&[node.url()]);
     assert_eq!(
         client
-            .issue_token("zone", &json!({"zone": "east"}))
+            .issue_zone_token(&ZoneTokenRequest::default())
             .await
             .unwrap(),
         "aa.bb.cc"
     );
     assert!(matches!(
-        client.issue_token("zone", &json!({})).await,
+        client.issue_zone_token(&ZoneTokenRequest::default()).await,
         Err(ClientError::InvalidResponse { .. })
     ));
 }

@@ -1,12 +1,61 @@
 //! REST calls for token management.
 
-use serde_json::json;
-use torii_api_types::tokens::WhoAmI;
-use torii_api_types::tokens::{RevokeRequest, RotateRequest, RotateResponse, TokenList};
+use serde::Serialize;
+use torii_api_types::tokens::{
+    DataplaneTokenRequest, RevokeRequest, RotateRequest, RotateResponse, TokenList,
+    UserTokenRequest, WhoAmI, ZoneTokenRequest,
+};
 
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
+    /// Issues a dataplane token (control-plane-api §10.1).
+    ///
+    /// # Errors
+    /// Fails if the request is rejected.
+    pub async fn issue_dataplane_token(
+        &self,
+        request: &DataplaneTokenRequest,
+    ) -> Result<String, ClientError> {
+        self.issue_token("/tokens/dataplane", request).await
+    }
+
+    /// Issues a zone token (control-plane-api §10.1).
+    ///
+    /// # Errors
+    /// Fails if the request is rejected.
+    pub async fn issue_zone_token(
+        &self,
+        request: &ZoneTokenRequest,
+    ) -> Result<String, ClientError> {
+        self.issue_token("/tokens/zone", request).await
+    }
+
+    /// Issues a user token (control-plane-api §10.1).
+    ///
+    /// # Errors
+    /// Fails if the request is rejected.
+    pub async fn issue_user_token(
+        &self,
+        request: &UserTokenRequest,
+    ) -> Result<String, ClientError> {
+        self.issue_token("/tokens/user", request).await
+    }
+
+    async fn issue_token(&self, path: &str, body: &impl Serialize) -> Result<String, ClientError> {
+        // Safe to retry because a token that was never delivered is harmless.
+        let request = HttpRequest::idempotent_post(path).json(body)?;
+        let response = self.request(&request).await?;
+        let token = String::from_utf8_lossy(&response.http.body)
+            .trim()
+            .to_owned();
+        if token.split('.').count() == 3 {
+            Ok(token)
+        } else {
+            Err(response.invalid("the response contains no token"))
+        }
+    }
+
     /// Lists the metadata of issued tokens. The tokens themselves are not returned.
     ///
     /// # Errors
@@ -43,8 +92,11 @@ impl RestClient {
     /// Fails if the caller is not allowed to issue tokens.
     pub async fn reissue_own_token(&self, valid_for: &str) -> Result<String, ClientError> {
         let identity: WhoAmI = self.call(HttpRequest::get("/who-am-i")).await?;
-        let claims =
-            json!({"name": identity.name, "groups": identity.groups, "validFor": valid_for});
-        self.issue_token("user", &claims).await
+        let request = UserTokenRequest {
+            name: identity.name,
+            groups: Some(identity.groups),
+            valid_for: valid_for.to_owned(),
+        };
+        self.issue_user_token(&request).await
     }
 }

@@ -10,10 +10,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::Value;
 use torii_api_types::batch::AppliedBatch;
 use torii_api_types::members::{JoinTokenRequest, MemberInfo};
 use torii_api_types::status::Status;
+use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_api_types::watch::WatchEvent;
 use torii_client::context::ControlPlaneTarget;
 use torii_client::{ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient};
@@ -193,8 +194,13 @@ impl ControlPlaneClient {
         service: &str,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        let claims = json!({ "mesh": mesh, "tags": { "kuma.io/service": [service] }, "validFor": go_duration(valid_for) });
-        Ok(self.rest.issue_token("dataplane", &claims).await?)
+        let request = DataplaneTokenRequest {
+            mesh: mesh.to_owned(),
+            tags: Some([("kuma.io/service".to_owned(), vec![service.to_owned()])].into()),
+            valid_for: go_duration(valid_for),
+            ..DataplaneTokenRequest::default()
+        };
+        Ok(self.rest.issue_dataplane_token(&request).await?)
     }
 
     /// Issues a dataplane token for one named proxy, valid for any service.
@@ -204,8 +210,13 @@ impl ControlPlaneClient {
         name: &str,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        let claims = json!({ "mesh": mesh, "name": name, "validFor": go_duration(valid_for) });
-        Ok(self.rest.issue_token("dataplane", &claims).await?)
+        let request = DataplaneTokenRequest {
+            mesh: mesh.to_owned(),
+            name: name.to_owned(),
+            valid_for: go_duration(valid_for),
+            ..DataplaneTokenRequest::default()
+        };
+        Ok(self.rest.issue_dataplane_token(&request).await?)
     }
 }
 

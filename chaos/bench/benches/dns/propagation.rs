@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::json;
+use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_local::{HttpProbe, Playground, PlaygroundOptions, Server, StartupObserver};
 
 use crate::env_number;
@@ -112,12 +112,13 @@ impl Fixture {
         let services = 0..=last_service(env_number("TORII_BENCH_CHANGES", CHANGES));
         let services = services.map(|n| format!("shelf-{n}"));
         let services: Vec<String> = services.collect();
-        let claims =
-            json!({ "mesh": "names", "tags": { "kuma.io/service": services }, "validFor": "1h" });
-        let token = playground
-            .client()?
-            .issue_token("dataplane", &claims)
-            .await?;
+        let claims = DataplaneTokenRequest {
+            mesh: "names".to_owned(),
+            tags: Some([("kuma.io/service".to_owned(), services)].into()),
+            valid_for: "1h".to_owned(),
+            ..DataplaneTokenRequest::default()
+        };
+        let token = playground.client()?.issue_dataplane_token(&claims).await?;
         std::fs::write(playground.layout().file("shelf.token"), token)?;
         // Each change replaces this proxy's listener, and every listener that is still draining
         // receives the new certificate. Keep the drain time short, because one proxy stands in for

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_local::{Playground, PlaygroundOptions, wait_until};
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
@@ -99,15 +99,16 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
         resident_mib(zone_pid)?
     );
 
-    let claims =
-        json!({ "mesh": "default", "tags": { "kuma.io/service": ["client"] }, "validFor": "1h" });
+    let claims = DataplaneTokenRequest {
+        mesh: "default".to_owned(),
+        tags: Some([("kuma.io/service".to_owned(), vec!["client".to_owned()])].into()),
+        valid_for: "1h".to_owned(),
+        ..DataplaneTokenRequest::default()
+    };
     let target = Target {
         address: playground.layout().zone_address(0),
         ca: std::fs::read_to_string(playground.layout().zone_ca(ZONE))?,
-        token: playground
-            .client()?
-            .issue_token("dataplane", &claims)
-            .await?,
+        token: playground.client()?.issue_dataplane_token(&claims).await?,
         streams_per_connection: 1,
         metadata: node_metadata(),
         route_config: None,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_local::{Playground, PlaygroundOptions, wait_until};
 use torii_proto::envoy::google::protobuf::Struct;
 
@@ -139,14 +139,25 @@ impl Fixture {
     }
 
     async fn target(&self, streams_per_connection: usize) -> Result<Target, Box<dyn Error>> {
-        let claims = json!({ "mesh": "default", "tags": { "kuma.io/service": [scenario::SERVICE] }, "validFor": "1h" });
+        let claims = DataplaneTokenRequest {
+            mesh: "default".to_owned(),
+            tags: Some(
+                [(
+                    "kuma.io/service".to_owned(),
+                    vec![scenario::SERVICE.to_owned()],
+                )]
+                .into(),
+            ),
+            valid_for: "1h".to_owned(),
+            ..DataplaneTokenRequest::default()
+        };
         Ok(Target {
             address: self.address,
             ca: std::fs::read_to_string(self.playground.layout().zone_ca(ZONE))?,
             token: self
                 .playground
                 .client()?
-                .issue_token("dataplane", &claims)
+                .issue_dataplane_token(&claims)
                 .await?,
             streams_per_connection,
             metadata: Struct::default(),

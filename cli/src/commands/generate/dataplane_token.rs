@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
-use serde_json::json;
+use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_resource::tags::SERVICE;
 
 use crate::commands::connect;
@@ -104,15 +104,16 @@ impl DataplaneToken {
                 terminal,
             );
         }
-        let claims = json!({
-            "name": self.name,
-            "mesh": self.mesh,
-            "tags": group_by_key(&self.tags),
-            "type": "dataplane",
-            "validFor": self.valid_for.to_go(),
-        });
+        let request = DataplaneTokenRequest {
+            name: self.name,
+            mesh: self.mesh,
+            tags: Some(group_by_key(&self.tags)),
+            r#type: "dataplane".to_owned(),
+            workload: String::new(),
+            valid_for: self.valid_for.to_go(),
+        };
         let client = connect(&self.connection, terminal)?;
-        print(&client.issue_token("dataplane", &claims).await?)?;
+        print(&client.issue_dataplane_token(&request).await?)?;
         Ok(Exit::Success)
     }
 }

@@ -1,11 +1,11 @@
 //! `torii generate user-token`.
 
 use clap::Args;
-use serde_json::json;
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, print};
+use torii_api_types::tokens::UserTokenRequest;
 use torii_client::context::ConnectionFlags;
 use torii_runtime::duration::DurationArg;
 
@@ -36,10 +36,13 @@ pub(super) struct UserToken {
 
 impl UserToken {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let claims =
-            json!({"name": self.name, "groups": self.groups, "validFor": self.valid_for.to_go()});
+        let request = UserTokenRequest {
+            name: self.name,
+            groups: Some(self.groups),
+            valid_for: self.valid_for.to_go(),
+        };
         let client = connect(&self.connection, terminal)?;
-        print(&client.issue_token("user", &claims).await?)?;
+        print(&client.issue_user_token(&request).await?)?;
         Ok(Exit::Success)
     }
 }

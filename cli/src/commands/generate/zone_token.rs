@@ -1,7 +1,7 @@
 //! `torii generate zone-token`.
 
 use clap::{Args, ValueEnum};
-use serde_json::json;
+use torii_api_types::tokens::ZoneTokenRequest;
 use torii_zone::config::{ZoneConfigError, is_zone_name};
 
 use crate::commands::connect;
@@ -71,10 +71,14 @@ impl Scope {
 
 impl ZoneToken {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let scope: Vec<&str> = self.scope.iter().map(|scope| scope.as_str()).collect();
-        let claims = json!({"zone": self.zone, "scope": scope, "validFor": self.valid_for.to_go()});
+        let scope = self.scope.iter().map(|scope| scope.as_str().to_owned());
+        let request = ZoneTokenRequest {
+            zone: self.zone,
+            scope: Some(scope.collect()),
+            valid_for: self.valid_for.to_go(),
+        };
         let client = connect(&self.connection, terminal)?;
-        print(&client.issue_token("zone", &claims).await?)?;
+        print(&client.issue_zone_token(&request).await?)?;
         Ok(Exit::Success)
     }
 }
