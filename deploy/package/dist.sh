@@ -78,8 +78,10 @@ for arch in ${ARCH:-amd64 arm64}; do
         fast=
         "$cargo" build "$@" -p torii-cli -p torii-kube
     fi
+    # The built-in compressors are very slow in the unoptimized cargo-deb that .ci/tool installs.
     for package in torii-cli torii-kube; do
-        .ci/tool cargo-deb "$@" --no-build ${fast:+--fast --compress-type gz} --package "$package" --output "$out/"
+        .ci/tool cargo-deb "$@" --no-build --compress-system ${fast:+--fast --compress-type gz} \
+            --package "$package" --output "$out/"
     done
     write_archive
     write_sboms
