@@ -86,7 +86,7 @@ test: envoy
 verify:
 	$(CARGO) fmt --all --check
 	.ci/tool lychee .
-	.ci/tool cargo-deny check --allow duplicate licenses bans sources
+	.ci/tool cargo deny check --allow duplicate licenses bans sources
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace $(AS_TESTS) --lib --no-deps --document-private-items
 
@@ -145,7 +145,7 @@ bench-%: envoy
 
 test-all = $(TEST) --workspace --profile ci && $(CARGO) test --workspace --doc
 test-guides = $(TEST) -p torii-cli --test e2e --profile ci docs::guides::
-test-advisories = .ci/tool cargo-deny check advisories
+test-advisories = .ci/tool cargo deny check advisories
 test-package = $(BUILD) -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh $(OUT)/package
 # The following suites run their ignored tests unconditionally, and fail if a prerequisite is missing.
 test-complexity = $(CARGO) test -p torii-resource --test resource complexity:: -- --ignored

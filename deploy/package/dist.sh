@@ -46,7 +46,7 @@ write_archive() {
 
 # cargo-cyclonedx writes an SBOM next to the manifest of every binary in the workspace.
 write_sboms() {
-    .ci/tool cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --describe binaries --target "$target"
+    .ci/tool cargo cyclonedx --format json --spec-version 1.5 --describe binaries --target "$target"
     mv cli/torii_bin.cdx.json "$out/torii-linux-$arch.cdx.json"
     mv zone/kube/torii-kube_bin.cdx.json "$out/torii-kube-linux-$arch.cdx.json"
     rm chaos/chaos_bin.cdx.json
@@ -80,7 +80,7 @@ for arch in ${ARCH:-amd64 arm64}; do
     fi
     # The built-in compressors are very slow in the unoptimized cargo-deb that .ci/tool installs.
     for package in torii-cli torii-kube; do
-        .ci/tool cargo-deb "$@" --no-build --compress-system ${fast:+--fast --compress-type gz} \
+        .ci/tool cargo deb "$@" --no-build --compress-system ${fast:+--fast --compress-type gz} \
             --package "$package" --output "$out/"
     done
     write_archive
