@@ -11,11 +11,11 @@ mod tests;
 use std::collections::BTreeMap;
 
 use torii_ads::access_log_path;
+use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
 use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_render::{
-    DataplaneFeatures, ExplainRequest, Explanation, GroupRenderer, OutboundExplanation,
-    OutboundQuery, PerProxyInput, PerProxyRenderer, ProxyIdentity, Rendered, XdsResourceError,
-    XdsSnapshot, render_egress, render_ingress, render_sidecar,
+    DataplaneFeatures, GroupRenderer, PerProxyInput, PerProxyRenderer, ProxyIdentity, Rendered,
+    XdsResourceError, XdsSnapshot, render_egress, render_ingress, render_sidecar,
 };
 use torii_resource::Document;
 
@@ -75,7 +75,7 @@ pub fn explain(
     query: &ExplainRequest,
     zone: Option<&str>,
 ) -> Result<Explanation, OfflineError> {
-    let view = query.selector.view(&build_index(documents, zone)?)?;
+    let view = torii_render::select_gateway(&build_index(documents, zone)?, &query.selector)?;
     Ok(torii_render::explain(&view, &query.request))
 }
 
@@ -88,7 +88,7 @@ pub fn explain_outbound(
     query: &OutboundQuery,
     zone: Option<&str>,
 ) -> Result<OutboundExplanation, OfflineError> {
-    let view = query.context(&build_index(documents, zone)?)?;
+    let view = torii_render::OutboundContext::new(&build_index(documents, zone)?, query)?;
     Ok(torii_render::explain_outbound(&view, query))
 }
 

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
-use torii_mesh::ProxyId;
-use torii_render::{
+use torii_api_types::explain::{
     ExplainRequest, Explanation, GatewayRequest, GatewaySelector, OutboundQuery, RequestOutcome,
     ResponseSource,
 };
+use torii_mesh::ProxyId;
 use torii_resource::format::ParseMode;
 
 use crate::error::{Exit, Failure};

@@ -5,7 +5,7 @@ mod outbound;
 
 use std::fmt::Write as _;
 
-use torii_render::{
+use torii_api_types::explain::{
     BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, Explanation, Forwarded, LocalReply,
     MirrorTrace, RequestLimits, RequestOutcome, ResponseSource, RouteChoice, TraceStep,
 };

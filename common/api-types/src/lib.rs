@@ -4,6 +4,7 @@
 pub mod audit;
 pub mod batch;
 pub mod ca;
+pub mod explain;
 pub mod hostnames;
 pub mod maintenance;
 pub mod members;

@@ -9,11 +9,10 @@ use http::header::{HeaderValue, IF_MATCH};
 use serde::Serialize;
 use serde_json::Value;
 use torii_api_types::batch::{AppliedBatch, AppliedDocument};
+use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
+use torii_api_types::proxy_config::ProxyConfig;
 use torii_api_types::resources::ResourceList;
 use torii_api_types::status::{SecretPlacement, Status};
-use torii_render::{
-    ConfigDocument, ExplainRequest, Explanation, OutboundExplanation, OutboundQuery,
-};
 use torii_resource::Outcome;
 use torii_resource::Scope;
 use torii_resource::http_path::encode_segment;
@@ -308,11 +307,7 @@ impl RestClient {
     ///
     /// # Errors
     /// Fails if the proxy is not connected or its zone is unreachable.
-    pub async fn proxy_config(
-        &self,
-        mesh: &str,
-        name: &str,
-    ) -> Result<ConfigDocument, ClientError> {
+    pub async fn proxy_config(&self, mesh: &str, name: &str) -> Result<ProxyConfig, ClientError> {
         let path = format!(
             "/torii/proxies/{}/{}/config",
             encode_segment(mesh),

@@ -21,26 +21,20 @@ mod normalize;
 mod outbound;
 mod pattern;
 mod query;
-mod request;
 mod select;
 mod select_gateway;
 #[cfg(test)]
 pub(crate) mod tests;
-mod trace;
+mod truncate;
 
 use torii_mesh::GatewayView;
 
-pub use outbound::{
-    OutboundContext, OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError,
-    explain_outbound,
+use torii_api_types::explain::{
+    Explanation, GatewayRequest, LocalReply, NormalizedRequest, RequestOutcome,
 };
-pub use request::{GatewayRequest, UrlError};
-pub use select_gateway::{ExplainRequest, GatewaySelector, GatewaySelectorError};
-pub use trace::{
-    BackendProblem, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, Explanation,
-    Forwarded, HeaderLine, LocalReply, MirrorTrace, NormalizedRequest, RequestLimits,
-    RequestOutcome, ResponseSource, RouteChoice, RouteStep, TraceStep,
-};
+
+pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
+pub use select_gateway::{GatewaySelectorError, select_gateway};
 
 use crate::gateway::entry::RouteEntry;
 use crate::gateway::precedence::{self, SortKey};

@@ -35,11 +35,8 @@ mod wire;
 pub use dp_features::{DataplaneFeatures, DnsMode};
 pub use ecds::{EcdsRouteTables, split_sidecar_listeners};
 pub use explain::{
-    BackendProblem, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, ExplainRequest,
-    Explanation, Forwarded, GatewayRequest, GatewaySelector, GatewaySelectorError, HeaderLine,
-    LocalReply, MirrorTrace, NormalizedRequest, OutboundContext, OutboundExplanation,
-    OutboundOutcome, OutboundQuery, OutboundQueryError, RequestLimits, RequestOutcome,
-    ResponseSource, RouteChoice, RouteStep, TraceStep, UrlError, explain, explain_outbound,
+    GatewaySelectorError, OutboundContext, OutboundQueryError, explain, explain_outbound,
+    select_gateway,
 };
 pub use fallback::without_logs;
 pub use inbound::probe::{apply_probe_results, service_probes};

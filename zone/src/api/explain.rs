@@ -11,8 +11,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use torii_api::Problem;
+use torii_api_types::explain::{ExplainRequest, OutboundQuery};
 use torii_render::{
-    ExplainRequest, GatewaySelectorError, OutboundQuery, explain, explain_outbound,
+    GatewaySelectorError, OutboundContext, explain, explain_outbound, select_gateway,
 };
 use torii_runtime::blocking_pool;
 
@@ -28,7 +29,10 @@ impl ProxyQueryHandler {
     /// Returns 404 if no gateway matches, and 400 if several match or the query is malformed.
     pub(crate) async fn explain(&self, query: &[u8]) -> Result<Response, Problem> {
         let ExplainRequest { selector, request } = parse_query(query)?;
-        let view = self.engine.query(move |index| selector.view(index)).await;
+        let view = self
+            .engine
+            .query(move |index| select_gateway(index, &selector))
+            .await;
         let view = view.ok_or_else(|| Problem::internal(TITLE))?;
         let view = view.map_err(|error| match error {
             GatewaySelectorError::NotFound(_) => self.not_found(&error),
@@ -52,7 +56,7 @@ impl ProxyQueryHandler {
         let engine_query = query.clone();
         let context = self
             .engine
-            .query(move |index| engine_query.context(index))
+            .query(move |index| OutboundContext::new(index, &engine_query))
             .await;
         let context = context.ok_or_else(|| Problem::internal(TITLE))?;
         let context = context.map_err(|error| self.not_found(&error))?;

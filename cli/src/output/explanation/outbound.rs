@@ -1,6 +1,6 @@
 //! Renders the explanation of a sidecar's outbound request as text.
 
-use torii_render::{OutboundExplanation, OutboundOutcome};
+use torii_api_types::explain::{OutboundExplanation, OutboundOutcome};
 
 use crate::output::terminal::TextStyle;
 

@@ -15,16 +15,16 @@ use crate::explain::header_mutation::{self, MutationLevel};
 use crate::explain::headers::Headers;
 use crate::explain::limits;
 use crate::explain::model::{Model, TcpCluster};
-use crate::explain::request::host_and_port;
-use crate::explain::trace::{
-    BackendProblem, BackendTrace, EditKind, EditTrace, Forwarded, HeaderLine, LocalReply,
-    MirrorTrace, RequestOutcome, ResponseSource,
-};
 use crate::gateway::action::{ClusterRef, ForwardAction};
 use crate::gateway::entry::{Forward, PathMatch, PathRewrite, Redirect, RouteEntry, RuleAction};
 use crate::gateway::redirect::{RedirectPort, RedirectTarget};
 use crate::gateway::tags;
 use crate::gateway::virtual_hosts::Host;
+use torii_api_types::explain::host_and_port;
+use torii_api_types::explain::{
+    BackendProblem, BackendTrace, EditKind, EditTrace, Forwarded, HeaderLine, LocalReply,
+    MirrorTrace, RequestOutcome, ResponseSource,
+};
 
 /// A matched route entry and its virtual host.
 pub(super) struct MatchedRoute<'m, 'a> {

@@ -6,8 +6,8 @@ use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendActio
 
 use crate::explain::header_value;
 use crate::explain::headers::Headers;
-use crate::explain::trace::{EditKind, EditTrace};
 use crate::gateway::filter::{HeaderEdit, HeaderMutations};
+use torii_api_types::explain::{EditKind, EditTrace};
 
 /// The header mutations of one configuration level, such as a route or a virtual host.
 #[derive(Debug, Default)]

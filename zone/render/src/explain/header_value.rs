@@ -47,7 +47,7 @@ fn expand_req_operator(operator: &str, headers: &Headers) -> Option<String> {
 mod tests {
     use super::format;
     use crate::explain::headers::Headers;
-    use crate::explain::request::GatewayRequest;
+    use torii_api_types::explain::GatewayRequest;
 
     #[test]
     fn only_request_operators_are_expanded() {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::explain::request::GatewayRequest;
+use torii_api_types::explain::GatewayRequest;
 
 /// Headers whose repeated values Envoy joins with commas. All other headers keep separate lines
 /// (observed with Envoy 1.40).

@@ -6,10 +6,10 @@ use torii_proto::envoy::google::protobuf::Duration;
 use torii_proto::kuma::mesh::v1alpha1::fault_injection::Conf as Faults;
 use torii_proto::kuma::mesh::v1alpha1::rate_limit::conf::Http as Rate;
 
-use crate::explain::trace::RequestLimits;
 use crate::gateway::policies::{self, PolicyTarget, RoutePolicies};
 use crate::policy::retry::{RETRY_ON_SAFE_METHODS, Retries, SAFE_METHODS};
 use crate::upstream::policies::PolicySource;
+use torii_api_types::explain::RequestLimits;
 
 /// Returns the limits for a request with `method` on a route with these policies and backends.
 pub(super) fn for_request(

@@ -7,7 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::{Header, Query};
 
 use crate::explain::headers::Headers;
-use crate::explain::request::truncated;
+use crate::explain::truncate::truncated;
 use crate::explain::{pattern, query};
 use crate::gateway::entry::{PathMatch, RouteEntry};
 

@@ -14,7 +14,6 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_resource::tags::Tags;
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::explain::trace::EndpointTrace;
 use crate::gateway::action::{RouteContext, RouteHost};
 use crate::gateway::entry::{self, RouteEntry};
 use crate::gateway::listener::{ListenerGroup, ListenerPort};
@@ -24,6 +23,7 @@ use crate::gateway::{listener, precedence, route, tags};
 use crate::proxy::renderer::{GroupRenderer, SharedResources};
 use crate::resource::XdsResourceError;
 use crate::upstream::{backend, cluster, name};
+use torii_api_types::explain::EndpointTrace;
 
 /// An Envoy listener.
 #[derive(Debug)]
@@ -192,7 +192,7 @@ impl<'a> Model<'a> {
             cluster::addresses(upstreams, cluster, destination, &mut report);
         let traces = endpoints
             .into_iter()
-            .map(|endpoint| EndpointTrace::new(endpoint, upstreams));
+            .map(|endpoint| crate::explain::model::endpoint_trace(endpoint, upstreams));
         (
             traces.collect(),
             no_endpoints.map(|no_endpoints| no_endpoints.reason),
@@ -265,4 +265,24 @@ fn cluster_destination<'a>(group: &ListenerGroup<'a>, cluster: &str) -> Option<&
             .is_some_and(|service| name::cluster(service, destination, tags) == cluster)
     });
     destinations.next().map(|(destination, _)| destination)
+}
+
+/// Creates a trace without health information. The zone is set only if it differs from that of
+/// `upstreams`.
+pub(super) fn endpoint_trace(
+    endpoint: cluster::ClusterEndpoint<'_>,
+    upstreams: &torii_mesh::UpstreamView,
+) -> EndpointTrace {
+    let zone = endpoint
+        .tags
+        .get(torii_resource::tags::ZONE)
+        .filter(|zone| **zone != *upstreams.zone);
+    EndpointTrace {
+        address: endpoint.address,
+        zone: zone
+            .filter(|_| !upstreams.zone.is_empty())
+            .unwrap_or_default()
+            .to_owned(),
+        ..EndpointTrace::default()
+    }
 }

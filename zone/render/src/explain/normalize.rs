@@ -4,8 +4,8 @@
 use torii_resource::http_path;
 
 use crate::explain::headers::Headers;
-use crate::explain::request::{GatewayRequest, host_and_port};
-use crate::explain::trace::LocalReply;
+use torii_api_types::explain::LocalReply;
+use torii_api_types::explain::{GatewayRequest, host_and_port};
 
 /// Methods that Envoy's HTTP/1 parser accepts. Others get a 400 response (HTTP/2 accepts any
 /// method).

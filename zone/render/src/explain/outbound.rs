@@ -4,10 +4,10 @@
 //! Uses the same code as the sidecar renderer to determine the listeners, their destinations and
 //! the endpoints. Permissions are those that the destination's sidecars enforce.
 
+mod context;
 mod rule;
 #[cfg(test)]
 mod tests;
-mod types;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -20,18 +20,19 @@ use torii_resource::{CompactMap, ResourceKey, policy};
 use crate::diagnostics::RenderDiagnostics;
 use crate::dp_features::DataplaneFeatures;
 use crate::explain::action;
-use crate::explain::request::default_port;
-use crate::explain::trace::{BackendProblem, BackendTrace, EndpointTrace, NormalizedRequest};
 use crate::outbound::model::{self, ServedOutbound};
 use crate::outbound::passthrough;
 use crate::outbound::target::WeightedDestination;
 use crate::proxy::outbound::OutboundParams;
 use crate::upstream::backend::UpstreamKind;
 use crate::upstream::cluster::{self, ClusterEndpoint};
-
-pub use types::{
-    OutboundContext, OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError,
+use torii_api_types::explain::default_port;
+use torii_api_types::explain::{
+    BackendProblem, BackendTrace, NormalizedRequest, OutboundExplanation, OutboundOutcome,
+    OutboundQuery,
 };
+
+pub use context::{OutboundContext, OutboundQueryError};
 
 /// Explains how a sidecar handles an outbound request from its application.
 pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> OutboundExplanation {
@@ -63,7 +64,7 @@ fn evaluate_request(
         .proxy
         .transparent_proxying()
         .is_some_and(|item| item.redirect_port_outbound != 0);
-    let name = query.hostname();
+    let name = context::hostname(query);
     let hostname = find_hostname(view, &name);
     let address = match (hostname, literal_address(&name)) {
         (Some(hostname), _) => hostname.addresses.first().copied().map(IpAddr::V4),
@@ -287,7 +288,7 @@ fn trace_endpoints(
         endpoints: endpoints.len(),
         addresses: endpoints
             .into_iter()
-            .map(|endpoint| EndpointTrace::new(endpoint, upstreams))
+            .map(|endpoint| crate::explain::model::endpoint_trace(endpoint, upstreams))
             .collect(),
         problem: reason.map(problem),
         ..trace

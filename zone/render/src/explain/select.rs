@@ -8,11 +8,12 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use crate::explain::headers::Headers;
 use crate::explain::matching;
 use crate::explain::model::{Chain, Listener};
-use crate::explain::request::{GatewayRequest, default_port, host_and_port, truncated};
-use crate::explain::trace::{Choice, RequestOutcome, RouteChoice, RouteStep, TraceStep};
+use crate::explain::truncate::truncated;
 use crate::gateway::entry::RouteEntry;
 use crate::gateway::precedence;
 use crate::gateway::virtual_hosts::Host;
+use torii_api_types::explain::{Choice, RequestOutcome, RouteChoice, RouteStep, TraceStep};
+use torii_api_types::explain::{GatewayRequest, default_port, host_and_port};
 
 /// The trace of a selection step and the selected item.
 pub(super) struct Selected<'m, T> {

@@ -2,37 +2,9 @@
 //! route alike.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
+use torii_api_types::explain::GatewaySelector;
 use torii_mesh::{GatewayView, Index, ProxyId};
-
-use crate::explain::request::GatewayRequest;
-
-/// Identifies a gateway proxy. All fields can be omitted if there is only one MeshGateway.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct GatewaySelector {
-    /// Mesh of the proxy.
-    pub mesh: Option<String>,
-    /// MeshGateway of the proxy.
-    pub gateway: Option<String>,
-    /// Name of the proxy's Dataplane.
-    pub proxy: Option<String>,
-}
-
-/// REST request to explain a gateway request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ExplainRequest {
-    /// The gateway that receives the request.
-    #[serde(default)]
-    #[serde(rename = "which")]
-    pub selector: GatewaySelector,
-    /// The request to explain.
-    pub request: GatewayRequest,
-}
 
 /// Error returned when a selector does not identify exactly one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,55 +19,41 @@ pub enum GatewaySelectorError {
     Ambiguous(Vec<String>),
 }
 
-impl fmt::Display for GatewaySelector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (label, value) in [
-            ("proxy", &self.proxy),
-            ("MeshGateway", &self.gateway),
-            ("mesh", &self.mesh),
-        ] {
-            if let Some(value) = value {
-                write!(f, ", {label} {value}")?;
-            }
+/// Returns the view of the selected proxy. If several proxies of one MeshGateway match, returns
+/// the first by mesh and name.
+///
+/// # Errors
+/// Returns an error if no proxy matches, or if proxies of several MeshGateways match.
+pub fn select_gateway(
+    index: &Index,
+    selector: &GatewaySelector,
+) -> Result<GatewayView, GatewaySelectorError> {
+    let mut found: BTreeMap<String, GatewayView> = BTreeMap::new();
+    for id in index.proxies().filter(|id| matches_id(selector, id)) {
+        let Some(view) = index.view(id) else { continue };
+        let gateway = view.group.gateway.as_ref().map(|gateway| &gateway.key);
+        let expected = selector.gateway.as_ref();
+        if expected.is_some_and(|name| gateway.is_none_or(|key| key.name != *name)) {
+            continue;
         }
-        Ok(())
+        let name = gateway.map(|key| format!("{}/{}", key.mesh, key.name));
+        // A proxy without a MeshGateway matches only if it is selected by name.
+        if let Some(name) = name.or_else(|| selector.proxy.clone()) {
+            found.entry(name).or_insert(view);
+        }
     }
+    if found.len() > 1 {
+        return Err(GatewaySelectorError::Ambiguous(found.into_keys().collect()));
+    }
+    let view = found.into_values().next();
+    view.ok_or_else(|| GatewaySelectorError::NotFound(selector.clone()))
 }
 
-impl GatewaySelector {
-    /// Returns the view of the selected proxy. If several proxies of one MeshGateway match, returns
-    /// the first by mesh and name.
-    ///
-    /// # Errors
-    /// Returns an error if no proxy matches, or if proxies of several MeshGateways match.
-    pub fn view(&self, index: &Index) -> Result<GatewayView, GatewaySelectorError> {
-        let mut found: BTreeMap<String, GatewayView> = BTreeMap::new();
-        for id in index.proxies().filter(|id| self.matches_id(id)) {
-            let Some(view) = index.view(id) else { continue };
-            let gateway = view.group.gateway.as_ref().map(|gateway| &gateway.key);
-            let expected = self.gateway.as_ref();
-            if expected.is_some_and(|name| gateway.is_none_or(|key| key.name != *name)) {
-                continue;
-            }
-            let name = gateway.map(|key| format!("{}/{}", key.mesh, key.name));
-            // A proxy without a MeshGateway matches only if it is selected by name.
-            if let Some(name) = name.or_else(|| self.proxy.clone()) {
-                found.entry(name).or_insert(view);
-            }
-        }
-        if found.len() > 1 {
-            return Err(GatewaySelectorError::Ambiguous(found.into_keys().collect()));
-        }
-        let view = found.into_values().next();
-        view.ok_or_else(|| GatewaySelectorError::NotFound(self.clone()))
-    }
-
-    fn matches_id(&self, id: &ProxyId) -> bool {
-        let field_matches = |expected: &Option<String>, actual: &str| {
-            expected.as_ref().is_none_or(|item| item == actual)
-        };
-        field_matches(&self.mesh, &id.mesh) && field_matches(&self.proxy, &id.name)
-    }
+fn matches_id(selector: &GatewaySelector, id: &ProxyId) -> bool {
+    let field_matches = |expected: &Option<String>, actual: &str| {
+        expected.as_ref().is_none_or(|item| item == actual)
+    };
+    field_matches(&selector.mesh, &id.mesh) && field_matches(&selector.proxy, &id.name)
 }
 
 #[cfg(test)]
@@ -140,9 +98,7 @@ mod tests {
             gateway: gateway.map(str::to_owned),
             proxy: proxy.map(str::to_owned),
         };
-        selector
-            .view(&index())
-            .map(|view| view.proxy.id.name.clone())
+        super::select_gateway(&index(), &selector).map(|view| view.proxy.id.name.clone())
     }
 
     #[test]

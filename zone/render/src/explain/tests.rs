@@ -4,8 +4,9 @@ use torii_mesh::{Index, ProxyId};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 
-use super::{
-    EditKind, Explanation, Forwarded, GatewayRequest, RequestOutcome, ResponseSource, explain,
+use super::explain;
+use torii_api_types::explain::{
+    EditKind, Explanation, Forwarded, GatewayRequest, RequestOutcome, ResponseSource,
 };
 
 const RESOURCES: &str = "

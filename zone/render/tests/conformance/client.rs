@@ -7,7 +7,7 @@ use std::io::{BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use torii_render::GatewayRequest;
+use torii_api_types::explain::GatewayRequest;
 
 use crate::{echo, tls};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_render::{
+use torii_api_types::explain::{
     EditKind, EditTrace, Explanation, Forwarded, GatewayRequest, LocalReply, RequestOutcome,
     ResponseSource,
 };

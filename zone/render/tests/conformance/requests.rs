@@ -1,6 +1,6 @@
 //! Generates random requests for the hosts and paths that the gateways use, in many spellings.
 
-use torii_render::GatewayRequest;
+use torii_api_types::explain::GatewayRequest;
 
 use crate::fixture::{Gateway, HEADERS, HTTPS_PORT, METHODS, PARAMETERS, PATHS, VALUES};
 use crate::seed::SeededRng;

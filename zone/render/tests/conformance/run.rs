@@ -5,10 +5,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+use torii_api_types::explain::{GatewayRequest, RequestOutcome, ResponseSource};
 use torii_mesh::GatewayView;
 use torii_render::{
-    EcdsRouteTables, GatewayRequest, GroupRenderer, PerProxyInput, PerProxyRenderer,
-    RequestOutcome, ResponseSource, ScopedRouteTables, XdsSnapshot, explain,
+    EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer, ScopedRouteTables,
+    XdsSnapshot, explain,
 };
 
 use crate::client::Client;

@@ -1,10 +1,10 @@
 //! Adds endpoint health to the output of `torii explain`.
 
-use torii_mesh::ProxyId;
-use torii_render::{
+use torii_api_types::explain::{
     BackendTrace, EndpointTrace, Explanation, OutboundExplanation, OutboundOutcome, RequestOutcome,
-    service_of_cluster,
 };
+use torii_mesh::ProxyId;
+use torii_render::service_of_cluster;
 
 use super::endpoint::EndpointHealth;
 use super::tracker::EndpointHealthTracker;

@@ -1,5 +1,6 @@
 use jiff::Timestamp;
 
+use torii_api_types::explain::{BackendTrace, EndpointTrace, OutboundExplanation, OutboundOutcome};
 use torii_mesh::Index;
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
@@ -8,7 +9,6 @@ use torii_proto::envoy::config::endpoint::v3::{
     ClusterStats, UpstreamEndpointStats, UpstreamLocalityStats,
 };
 use torii_proto::torii::status::v1::{Problem, Severity};
-use torii_render::{BackendTrace, EndpointTrace, OutboundExplanation, OutboundOutcome};
 use torii_resource::Resource;
 use torii_resource::format::universal;
 

@@ -6,7 +6,7 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::StringMatch
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::string_matcher::MatcherType;
 
 use crate::explain::pattern;
-use crate::explain::request::GatewayRequest;
+use torii_api_types::explain::GatewayRequest;
 
 /// Returns whether the rule matches the request. A rule that cannot be evaluated does not match.
 pub(super) fn matches(rule: &Http, request: &GatewayRequest) -> bool {

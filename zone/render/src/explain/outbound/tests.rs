@@ -1,14 +1,13 @@
 use torii_mesh::Index;
 
-use super::{
-    OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError, explain_outbound,
-};
+use super::{OutboundContext, OutboundQueryError, explain_outbound};
 use crate::dp_features::DataplaneFeatures;
-use crate::explain::request::GatewayRequest;
 use crate::explain::tests::resource;
-use crate::explain::trace::BackendTrace;
 use crate::proxy::sidecar::render_sidecar;
 use crate::resource::TypeUrl;
+use torii_api_types::explain::BackendTrace;
+use torii_api_types::explain::GatewayRequest;
+use torii_api_types::explain::{OutboundExplanation, OutboundOutcome, OutboundQuery};
 
 const CLIENT: &str = "{type: Dataplane, name: web, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: \
     {kuma.io/service: web}}], transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}}}";
@@ -55,7 +54,7 @@ fn build_query(proxy: &str, url: &str) -> OutboundQuery {
 
 fn explain_url(index: &Index, proxy: &str, url: &str) -> OutboundExplanation {
     let query = build_query(proxy, url);
-    explain_outbound(&query.context(index).unwrap(), &query)
+    explain_outbound(&OutboundContext::new(index, &query).unwrap(), &query)
 }
 
 fn backends_of(explanation: &OutboundExplanation) -> &[BackendTrace] {
@@ -76,7 +75,10 @@ fn failure_reason(explanation: &OutboundExplanation) -> &str {
 fn explanation_matches_rendered_sidecar_config() {
     let index = index(&[]);
     let view = index
-        .sidecar(&build_query("web", "http://a/").id())
+        .sidecar(&torii_mesh::ProxyId {
+            mesh: "default".to_owned(),
+            name: "web".to_owned(),
+        })
         .unwrap();
     let resources = render_sidecar(&view, None, &DataplaneFeatures::default()).resources;
     let has_resource = |kind, name: &str| {
@@ -214,9 +216,9 @@ fn query_rejects_gateway_and_unknown_proxy() {
     let mut gateway = build_query("xgw-1", "http://a");
     gateway.mesh = "beta".to_owned();
     assert!(matches!(
-        gateway.context(&index),
+        OutboundContext::new(&index, &gateway),
         Err(OutboundQueryError::Gateway(_))
     ));
-    let missing = build_query("missing", "http://a").context(&index);
+    let missing = OutboundContext::new(&index, &build_query("missing", "http://a"));
     assert!(matches!(missing, Err(OutboundQueryError::NotFound(_))));
 }

@@ -6,15 +6,12 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-
-use torii_mesh::UpstreamView;
-use torii_resource::tags::ZONE;
+use utoipa::ToSchema;
 
 use crate::explain::request::GatewayRequest;
-use crate::upstream::cluster::ClusterEndpoint;
 
 /// Step-by-step explanation of how a gateway handles a request.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
     /// The proxy, as `MESH/NAME`.
@@ -38,7 +35,7 @@ pub struct Explanation {
 }
 
 /// A request as route matching sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NormalizedRequest {
     /// `http` or `https`.
@@ -54,7 +51,8 @@ pub struct NormalizedRequest {
 }
 
 impl NormalizedRequest {
-    pub(super) fn from_request(request: &GatewayRequest) -> Self {
+    /// Describes a request before normalization.
+    pub fn from_request(request: &GatewayRequest) -> Self {
         Self {
             scheme: request.scheme().to_owned(),
             server_name: request.server_name.clone(),
@@ -66,7 +64,7 @@ impl NormalizedRequest {
 }
 
 /// A candidate of a selection step.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Choice {
     /// Name of the candidate.
     pub name: String,
@@ -75,7 +73,7 @@ pub struct Choice {
 }
 
 /// The result of a selection step. Both fields are empty if the request did not reach the step.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TraceStep {
     /// The selected candidate.
     pub chosen: Option<Choice>,
@@ -84,7 +82,7 @@ pub struct TraceStep {
 }
 
 /// One match of a route rule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RouteChoice {
     /// The route resource.
     pub route: String,
@@ -99,7 +97,7 @@ pub struct RouteChoice {
 }
 
 /// The result of route selection.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RouteStep {
     /// The selected match.
     pub chosen: Option<RouteChoice>,
@@ -108,7 +106,7 @@ pub struct RouteStep {
 }
 
 /// Outcome of the request.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "camelCase")]
 pub enum RequestOutcome {
     /// The connection is refused or closed.
@@ -136,7 +134,7 @@ impl Default for RequestOutcome {
 }
 
 /// The origin of a local reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ResponseSource {
     /// A route, such as a redirect.
@@ -148,7 +146,7 @@ pub enum ResponseSource {
 }
 
 /// A response that the gateway generates itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LocalReply {
     /// HTTP status code.
@@ -164,7 +162,8 @@ pub struct LocalReply {
 }
 
 impl LocalReply {
-    pub(super) fn by_envoy(status: u16, reason: impl Into<String>) -> Self {
+    /// Creates a reply that Envoy generates without a route.
+    pub fn by_envoy(status: u16, reason: impl Into<String>) -> Self {
         Self {
             status,
             by: ResponseSource::Envoy,
@@ -176,7 +175,7 @@ impl LocalReply {
 }
 
 /// A request that is forwarded to a backend.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Forwarded {
     /// The backends with their traffic shares, ordered by cluster name.
@@ -201,7 +200,7 @@ pub struct Forwarded {
 
 /// Timeouts, retries, rate limit and fault injection of a request. Durations use policy syntax, and
 /// `None` means no limit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestLimits {
     /// Maximum time from the end of the request to the end of the response.
@@ -223,7 +222,7 @@ pub struct RequestLimits {
 }
 
 /// A backend of a route.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendTrace {
     /// Name of the Envoy cluster.
@@ -246,7 +245,7 @@ pub struct BackendTrace {
 }
 
 /// An endpoint of a backend.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointTrace {
     /// Host and port.
@@ -261,27 +260,8 @@ pub struct EndpointTrace {
     pub health: String,
 }
 
-impl EndpointTrace {
-    /// Creates a trace without health information. The zone is set only if it differs from that of
-    /// `upstreams`.
-    pub(super) fn new(endpoint: ClusterEndpoint<'_>, upstreams: &UpstreamView) -> Self {
-        let zone = endpoint
-            .tags
-            .get(ZONE)
-            .filter(|zone| **zone != *upstreams.zone);
-        Self {
-            address: endpoint.address,
-            zone: zone
-                .filter(|_| !upstreams.zone.is_empty())
-                .unwrap_or_default()
-                .to_owned(),
-            ..Self::default()
-        }
-    }
-}
-
 /// Why a backend cannot serve a request, and how Envoy responds instead.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendProblem {
     /// HTTP status code. `None` for TCP, where the connection is closed.
@@ -293,7 +273,7 @@ pub struct BackendProblem {
 }
 
 /// Destination of mirrored requests.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MirrorTrace {
     /// Name of the Envoy cluster.
@@ -305,7 +285,7 @@ pub struct MirrorTrace {
 }
 
 /// Kind of header mutation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum EditKind {
     /// Removes the header.
@@ -321,7 +301,7 @@ pub enum EditKind {
 }
 
 /// An evaluated header mutation.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EditTrace {
     /// Kind of mutation.
     pub kind: EditKind,
@@ -340,7 +320,7 @@ impl fmt::Debug for EditTrace {
 }
 
 /// A header name and value.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HeaderLine {
     /// Header name.
     pub name: String,

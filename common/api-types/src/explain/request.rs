@@ -1,12 +1,12 @@
 //! The client request to explain, and its construction from a URL.
 
-use std::borrow::Cow;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// An HTTP/1.1 request to a gateway, as the client sends it.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GatewayRequest {
     /// Whether the client uses TLS.
@@ -126,23 +126,13 @@ impl GatewayRequest {
     }
 }
 
-/// Truncates request data for use in a reason, because each of thousands of routes may repeat it.
-pub(super) fn truncated(text: &str) -> Cow<'_, str> {
-    const MAX_BYTES: usize = 256;
-    if text.len() <= MAX_BYTES {
-        return Cow::Borrowed(text);
-    }
-    let prefix = &text[..text.floor_char_boundary(MAX_BYTES)];
-    Cow::Owned(format!("{prefix}…"))
-}
-
 /// Returns the default port of the scheme.
-pub(super) fn default_port(tls: bool) -> u16 {
+pub fn default_port(tls: bool) -> u16 {
     if tls { 443 } else { 80 }
 }
 
 /// Splits a Host header as Envoy does: at the last colon, unless that is inside an IPv6 address.
-pub(super) fn host_and_port(authority: &str) -> (&str, Option<&str>) {
+pub fn host_and_port(authority: &str) -> (&str, Option<&str>) {
     match authority.rfind(':') {
         Some(at) if authority.rfind(']').is_none_or(|end| end < at) => {
             (&authority[..at], Some(&authority[at + 1..]))

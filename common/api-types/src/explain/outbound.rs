@@ -1,14 +1,13 @@
 //! Request and response types for explaining an outbound request.
 
 use serde::{Deserialize, Serialize};
-
-use torii_mesh::{Index, ProxyId, SidecarView, UnresolvedReason};
+use utoipa::ToSchema;
 
 use crate::explain::request::GatewayRequest;
 use crate::explain::trace::{BackendTrace, NormalizedRequest};
 
 /// REST request to explain an application's outbound request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OutboundQuery {
     /// Mesh of the sidecar.
@@ -21,61 +20,8 @@ pub struct OutboundQuery {
     pub request: GatewayRequest,
 }
 
-/// Error returned when an [`OutboundQuery`] does not refer to a sidecar.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OutboundQueryError {
-    /// The proxy is a builtin gateway.
-    #[error("{0} is a builtin gateway, not a sidecar; use --proxy {0}")]
-    Gateway(ProxyId),
-    /// The proxy does not exist.
-    #[error("Dataplane {0} not found. Run `torii get dataplanes` to list Dataplanes")]
-    NotFound(ProxyId),
-}
-
-/// All inputs needed to explain an outbound request.
-#[derive(Clone, Debug)]
-pub struct OutboundContext {
-    /// The renderer's view of the sidecar.
-    pub view: SidecarView,
-    /// Why the sidecar cannot resolve the hostname, if a resource requests that hostname.
-    pub unresolved: Option<UnresolvedReason>,
-}
-
-impl OutboundQuery {
-    /// Returns the ID of the sidecar.
-    pub fn id(&self) -> ProxyId {
-        ProxyId {
-            mesh: self.mesh.clone(),
-            name: self.proxy.clone(),
-        }
-    }
-
-    /// Returns the host in lowercase and without a trailing dot.
-    pub(super) fn hostname(&self) -> String {
-        self.host.trim_end_matches('.').to_ascii_lowercase()
-    }
-
-    /// Collects the inputs for this query from `index`.
-    ///
-    /// # Errors
-    /// Returns an error if the proxy does not exist or is not a sidecar.
-    pub fn context(&self, index: &Index) -> Result<OutboundContext, OutboundQueryError> {
-        let id = self.id();
-        let Some(view) = index.sidecar(&id) else {
-            return Err(match index.view(&id) {
-                Some(_) => OutboundQueryError::Gateway(id),
-                None => OutboundQueryError::NotFound(id),
-            });
-        };
-        Ok(OutboundContext {
-            unresolved: index.unresolved_reason(&id, &self.hostname()),
-            view,
-        })
-    }
-}
-
 /// Step-by-step explanation of an application's outbound request.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OutboundExplanation {
     /// The sidecar, as `MESH/NAME`.
@@ -101,7 +47,7 @@ pub struct OutboundExplanation {
 }
 
 /// Outcome of a request from an application.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "camelCase")]
 pub enum OutboundOutcome {
     /// The request is routed to services.
