@@ -30,7 +30,7 @@ rules:
   - apiGroups: [""]
     resources: [namespaces, pods]
     verbs: [get, list, watch]
-  - apiGroups: [""]
+  - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]
   - apiGroups: [""]

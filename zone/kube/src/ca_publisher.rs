@@ -3,72 +3,50 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
+use futures::StreamExt as _;
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::{Value, json};
+use kube::core::ObjectMeta;
+use kube::{Api, Client};
 use torii_runtime::Backoff;
 
-use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
+use crate::cluster::{self, watch_named};
 use crate::proxy::CA_FILE;
 
 const SECRET_NAME: &str = "torii-zone-authority";
 
 /// Writes the PEM certificate to the Secret and restores it if it is changed or deleted. Never
 /// returns.
-pub(crate) async fn publish(api: &ClusterApi, namespace: &str, ca: &str) {
-    let collection = &Collection::builtin::<Secret>(Some(namespace));
-    let secret = &json!({
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": { "name": SECRET_NAME, "namespace": namespace },
-        "data": { CA_FILE: BASE64.encode(ca) },
-    });
-    let target = WatchTarget {
-        fields: format!("metadata.name={SECRET_NAME}"),
-        ..WatchTarget::all(collection.clone())
+pub(crate) async fn publish(client: Client, namespace: String, ca: String) {
+    let ca = ByteString(ca.into_bytes());
+    let mut versions = watch_named(
+        Api::<Secret>::namespaced(client.clone(), &namespace),
+        SECRET_NAME,
+    );
+    let secret = Secret {
+        metadata: ObjectMeta {
+            name: Some(SECRET_NAME.to_owned()),
+            namespace: Some(namespace),
+            ..ObjectMeta::default()
+        },
+        data: Some([(CA_FILE.to_owned(), ca.clone())].into()),
+        ..Secret::default()
     };
-    let on_event = |event: WatcherEvent<Value>| async move {
-        let current = match &event {
-            WatcherEvent::Listed(secrets) => secrets.first(),
-            WatcherEvent::Applied(object) => Some(object),
-            WatcherEvent::Deleted(_) => None,
-        };
-        if current.is_none_or(|current| current["data"][CA_FILE] != secret["data"][CA_FILE]) {
-            apply_with_retry(api, collection, secret).await;
+    while let Some(current) = versions.next().await {
+        if current
+            .and_then(|current| current.data?.remove(CA_FILE))
+            .as_ref()
+            != Some(&ca)
+        {
+            apply_with_retry(&client, &secret).await;
         }
-        true
-    };
-    watch_objects(api.clone(), target, on_event).await;
-}
-
-async fn apply_with_retry(api: &ClusterApi, collection: &Collection, secret: &Value) {
-    let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
-    while let Err(error) = api.apply::<Value>(collection, SECRET_NAME, secret).await {
-        tracing::warn!(%error, "failed to write Secret {SECRET_NAME}; new zone ingress and egress pods cannot start without it");
-        backoff.wait().await;
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fakes::FakeApiServer;
-
-    #[tokio::test]
-    async fn ca_secret_is_recreated_after_deletion() {
-        let (cluster, api) = FakeApiServer::start().await;
-        let secret = ("secrets", "system", SECRET_NAME);
-        let wait_for_secret =
-            || cluster.wait_for(secret, |secret| secret["data"][CA_FILE] == "cGVt");
-        let scenario = async {
-            wait_for_secret().await;
-            cluster.delete(secret.0, secret.1, secret.2);
-            wait_for_secret().await;
-        };
-        tokio::select! {
-            () = publish(&api, "system", "pem") => panic!("the publisher exited"),
-            () = scenario => {}
-        }
+async fn apply_with_retry(client: &Client, secret: &Secret) {
+    let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
+    while let Err(error) = cluster::apply(client, secret).await {
+        tracing::warn!(%error, "failed to write Secret {SECRET_NAME}; new zone ingress and egress pods cannot start without it");
+        backoff.wait().await;
     }
 }

@@ -1,15 +1,12 @@
 //! Records Kubernetes Events, which `kubectl describe` shows, when an object's conditions change.
 
-use std::collections::hash_map::DefaultHasher;
-use std::hash::{Hash as _, Hasher as _};
-
-use k8s_openapi::api::core::v1::Event;
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::Client;
+use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use serde_json::Value;
 use tokio::sync::mpsc;
-use torii_runtime::clock;
 
-use crate::api::{ClusterApi, Collection, FIELD_MANAGER};
-use crate::crds::{GROUP, VERSION};
+use crate::cluster::{ApiError, FIELD_MANAGER};
 
 /// Capacity of the Event queue. Events are dropped when it is full, because conditions carry the
 /// same information.
@@ -23,45 +20,27 @@ const IN_PROGRESS_REASONS: [&str; 5] = [
     "ProxyDisconnected",
 ];
 
-/// The object that an Event is about.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct InvolvedObject {
-    pub(crate) api_version: String,
-    pub(crate) kind: String,
-    /// Empty for cluster-scoped objects.
-    pub(crate) namespace: String,
-    pub(crate) name: String,
-    pub(crate) uid: String,
-}
-
-impl InvolvedObject {
-    /// Returns a reference to a `kuma.io` custom resource.
-    pub(crate) fn custom(kind: &str, (namespace, name, uid): (&str, &str, &str)) -> Self {
-        Self {
-            api_version: format!("{GROUP}/{VERSION}"),
-            kind: kind.to_owned(),
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-            uid: uid.to_owned(),
-        }
-    }
-}
-
-/// Records Events through a bounded queue. Cheap to clone.
-#[derive(Clone, Debug)]
-pub(crate) struct EventRecorder(mpsc::Sender<Value>);
+/// Records Events through a bounded queue, so that controllers do not wait for them. Cheap to
+/// clone.
+#[derive(Clone)]
+pub(crate) struct EventRecorder(mpsc::Sender<(Event, ObjectReference)>);
 
 impl EventRecorder {
-    /// Returns the recorder and a future that writes the queued Events while it is polled.
-    pub(crate) fn new(api: ClusterApi) -> (Self, impl Future<Output = ()> + Send) {
-        let (tx, mut rx) = mpsc::channel::<Value>(QUEUE_CAPACITY);
+    /// Returns the recorder and a future that publishes the queued Events while it is polled.
+    pub(crate) fn new(client: Client) -> (Self, impl Future<Output = ()> + Send) {
+        let (tx, mut rx) = mpsc::channel::<(Event, ObjectReference)>(QUEUE_CAPACITY);
+        let reporter = Reporter::from(FIELD_MANAGER);
         let writer = async move {
-            while let Some(event) = rx.recv().await {
-                let text = |field: &str| event["metadata"][field].as_str().unwrap_or_default();
-                let collection = Collection::builtin::<Event>(Some(text("namespace")));
-                let put = api.put::<Value>(&collection, text("name"), &event, false);
-                if let Err(error) = put.await {
-                    tracing::debug!(%error, "failed to create Event");
+            while let Some((event, object)) = rx.recv().await {
+                // A reused `Recorder` counts an Event with an earlier reason as a repetition and
+                // discards its message. Callers report only changes, so every message matters.
+                let recorder = Recorder::new(client.clone(), reporter.clone());
+                let published = recorder.publish(&event, &object).await;
+                if let Err(error) = published.map_err(ApiError::from)
+                    && !error.is_not_found()
+                    && !error.is_namespace_terminating()
+                {
+                    tracing::warn!(%error, object = object.name, "failed to create Event");
                 }
             }
         };
@@ -71,21 +50,19 @@ impl EventRecorder {
     /// Queues an Event for an object.
     pub(crate) fn record(
         &self,
-        object: &InvolvedObject,
+        object: &ObjectReference,
         is_warning: bool,
         reason: &str,
         message: &str,
     ) {
-        let now = clock::now();
-        let _ = self
-            .0
-            .try_send(build_event(object, is_warning, reason, message, now));
+        let event = build_event(is_warning, reason, message);
+        let _ = self.0.try_send((event, object.clone()));
     }
 
     /// Queues an Event for each condition that changed between the two statuses.
     pub(crate) fn record_transitions(
         &self,
-        object: &InvolvedObject,
+        object: &ObjectReference,
         before: &Value,
         after: &Value,
     ) {
@@ -95,42 +72,20 @@ impl EventRecorder {
     }
 }
 
-fn build_event(
-    object: &InvolvedObject,
-    is_warning: bool,
-    reason: &str,
-    message: &str,
-    now: jiff::Timestamp,
-) -> Value {
+fn build_event(is_warning: bool, reason: &str, message: &str) -> Event {
     // Keep messages within the API server's length limit.
     const MAX_MESSAGE_BYTES: usize = 1_000;
-    let mut hasher = DefaultHasher::new();
-    (reason, message, now.as_nanosecond()).hash(&mut hasher);
-    let timestamp = now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-    // Events for cluster-scoped objects go to the `default` namespace.
-    let namespace = Some(object.namespace.as_str()).filter(|name| !name.is_empty());
-    json!({
-        "apiVersion": "v1",
-        "kind": "Event",
-        "metadata": {
-            "name": format!("{}.{:016x}", object.name, hasher.finish()),
-            "namespace": namespace.unwrap_or("default"),
+    Event {
+        type_: if is_warning {
+            EventType::Warning
+        } else {
+            EventType::Normal
         },
-        "involvedObject": {
-            "apiVersion": object.api_version,
-            "kind": object.kind,
-            "namespace": object.namespace,
-            "name": object.name,
-            "uid": object.uid,
-        },
-        "type": if is_warning { "Warning" } else { "Normal" },
-        "reason": reason,
-        "message": &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)],
-        "source": { "component": FIELD_MANAGER },
-        "firstTimestamp": timestamp,
-        "lastTimestamp": timestamp,
-        "count": 1,
-    })
+        reason: reason.to_owned(),
+        note: Some(message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].to_owned()),
+        action: "Reconcile".to_owned(),
+        secondary: None,
+    }
 }
 
 /// Returns `(is_warning, reason, message)` for each condition whose status or reason changed.
@@ -157,6 +112,8 @@ fn transitions<'a>(before: &'a Value, after: &'a Value) -> Vec<(bool, &'a str, &
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -183,17 +140,8 @@ mod tests {
     }
 
     #[test]
-    fn event_for_cluster_scoped_object_uses_default_namespace() {
-        let object = InvolvedObject::custom("MeshGateway", ("", "edge", "u-1"));
-        let event = build_event(
-            &object,
-            true,
-            "Invalid",
-            &"é".repeat(1_000),
-            jiff::Timestamp::UNIX_EPOCH,
-        );
-        assert_eq!(event["metadata"]["namespace"], "default");
-        assert_eq!(event["involvedObject"]["namespace"], "");
-        assert_eq!(event["message"].as_str().unwrap().len(), 1_000);
+    fn long_message_is_truncated() {
+        let event = build_event(true, "Invalid", &"é".repeat(1_000));
+        assert_eq!(event.note.unwrap().len(), 1_000);
     }
 }

@@ -28,3 +28,21 @@ fn initial_leader_flags(dir: &std::path::Path) -> crate::config::FailoverFlags {
         command: Vec::new(),
     }
 }
+
+/// Returns a client that finds the identity Secret of a zone with this CA, and `pod-1` on loopback.
+#[cfg(test)]
+fn running_zone_client(ca_pem: &str) -> kube::Client {
+    use axum::routing::get;
+    use axum::{Json, Router};
+    use k8s_openapi::ByteString;
+    use serde_json::json;
+
+    let [ca, token, other] = [ca_pem, "a.b.c", "x"].map(|text| ByteString(text.into()));
+    let data = json!({ "ca.crt": ca, "admin-token": token, "ca.key": other, "own.backup": other });
+    let secret = Json(json!({ "data": data }));
+    let pod = Json(json!({ "status": { "podIP": "127.0.0.1" } }));
+    let router = Router::new()
+        .route("/secrets/torii-zone", get(secret))
+        .route("/pods/pod-1", get(pod));
+    crate::cluster::stub_client(Router::new().nest("/api/v1/namespaces/system", router))
+}

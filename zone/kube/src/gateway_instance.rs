@@ -1,10 +1,11 @@
 //! MeshGatewayInstance controller: runs gateway pods for a MeshGateway behind a Service
 //! (kubernetes §1).
 //!
-//! Only `controller` and `pod_failures` do I/O. The other modules compute the desired objects from
-//! the instance, the MeshGateways and the observed state.
+//! `controller` decides when to reconcile, and `reconcile`, `apply` and `pod_failures` do the I/O.
+//! The other modules compute the desired objects from the instance, the MeshGateways and the
+//! observed state.
 
-mod cache;
+mod apply;
 mod controller;
 mod deployment;
 mod desired;
@@ -12,6 +13,7 @@ mod duplicates;
 mod gateway;
 mod observed;
 mod pod_failures;
+mod reconcile;
 mod service;
 mod spec;
 mod status;
@@ -19,7 +21,7 @@ mod status;
 mod tests;
 mod token;
 
-pub(crate) use controller::{InstanceContext, run};
+pub(crate) use controller::{CONTROLLER, InstanceContext, start};
 pub(crate) use deployment::gateway_origin;
 pub(crate) use desired::GatewaySettings;
-pub(crate) use spec::{GatewayInstance, NamespaceMeta, resolve_mesh};
+pub(crate) use spec::{GatewayInstance, resolve_mesh};

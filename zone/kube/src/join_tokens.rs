@@ -4,16 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use jiff::Timestamp;
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Secret, Service};
-use serde_json::{Value, json};
+use kube::core::ObjectMeta;
+use kube::{Api, Client, ResourceExt as _};
 use tokio::time::Instant;
 use torii_api_types::members::MemberInfo;
 use torii_runtime::clock;
 
-use crate::api::{ClusterApi, Collection, FIELD_MANAGER};
+use crate::cluster::{self, ApiError, FIELD_MANAGER, MANAGED_BY_LABEL};
 use crate::control_plane::ControlPlaneClient;
 
 const SECRET_NAME: &str = "torii-join-tokens";
@@ -80,7 +80,7 @@ impl NodeTracker {
 
 /// Keeps a join token available for every node that needs one. Never returns.
 pub(crate) async fn run(
-    api: ClusterApi,
+    client: Client,
     control_plane: ControlPlaneClient,
     namespace: String,
     nodes: Vec<String>,
@@ -90,7 +90,7 @@ pub(crate) async fn run(
     }
     let mut tracker = NodeTracker::new(nodes);
     loop {
-        let interval = match reconcile(&api, &control_plane, &namespace, &mut tracker).await {
+        let interval = match reconcile(&client, &control_plane, &namespace, &mut tracker).await {
             Ok(true) => SLOW_POLL_INTERVAL,
             Ok(false) => FAST_POLL_INTERVAL,
             Err(reason) => {
@@ -108,7 +108,7 @@ pub(crate) async fn run(
 /// Clears used tokens and issues at most one new token. Returns `true` if all nodes are reachable
 /// members.
 async fn reconcile(
-    api: &ClusterApi,
+    client: &Client,
     control_plane: &ControlPlaneClient,
     namespace: &str,
     tracker: &mut NodeTracker,
@@ -120,11 +120,12 @@ async fn reconcile(
     let polled_at = Instant::now();
     tracker.update(&members, polled_at);
     let is_healthy = |node: &str| tracker.is_healthy(node, &members, polled_at);
-    let secrets = Collection::builtin::<Secret>(Some(namespace));
-    let secret: Option<Value> =
-        (api.get(&secrets, SECRET_NAME).await).map_err(|error| error.to_string())?;
-    let current = secret.unwrap_or_default();
-    let (mut data, mut expirations) = (current["data"].clone(), token_expirations(&current));
+    let to_message = |error| ApiError::from(error).to_string();
+    let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+    let current = secrets.get_opt(SECRET_NAME).await.map_err(to_message)?;
+    let current = current.unwrap_or_default();
+    let mut expirations = token_expirations(&current);
+    let mut data = current.data.unwrap_or_default();
     let is_member = |node: &str| {
         let name = member_name(node);
         members
@@ -137,24 +138,23 @@ async fn reconcile(
         expirations.remove(node);
         // Keep the key, so that the first pod can detect an existing cluster even after losing its
         // data.
-        data[node] = "".into();
+        data.insert(node.clone(), ByteString::default());
     }
     let now = clock::now();
     let node =
         next_without_token(&tracker.nodes, (is_healthy, is_member), &expirations, now).cloned();
     if let Some(node) = &node {
-        let services = Collection::builtin::<Service>(Some(namespace));
-        let service: Option<Value> =
-            (api.get(&services, node).await).map_err(|error| error.to_string())?;
-        let address = service.unwrap_or_default()["spec"]["clusterIP"].take();
-        let address = address.as_str().filter(|address| *address != "None");
+        let services = Api::<Service>::namespaced(client.clone(), namespace);
+        let service = services.get_opt(node).await.map_err(to_message)?;
+        let address = service.and_then(|service| service.spec?.cluster_ip);
+        let address = address.as_deref().filter(|address| *address != "None");
         let address =
             address.ok_or_else(|| format!("Service {node} not found, or it has no cluster IP"))?;
         let token = control_plane
             .issue_join_token(member_name(node), address, TOKEN_TTL)
             .await;
         let token = token.map_err(|error| error.to_string())?;
-        data[node] = BASE64.encode(token).into();
+        data.insert(node.clone(), ByteString(token.into_bytes()));
         let expires_at = now.saturating_add(TOKEN_TTL).unwrap_or(Timestamp::MAX);
         expirations.insert(node.clone(), expires_at);
         tracing::info!(node, address, "issued join token for global node");
@@ -168,18 +168,19 @@ async fn reconcile(
         };
         return Ok(tracker.nodes.iter().all(is_reachable));
     }
-    let secret = json!({
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {
-            "name": SECRET_NAME,
-            "namespace": namespace,
-            "labels": { "app.kubernetes.io/managed-by": FIELD_MANAGER },
-            "annotations": { EXPIRES_AT_ANNOTATION: json!(expirations).to_string() },
+    let expirations = serde_json::to_string(&expirations).map_err(|error| error.to_string())?;
+    let secret = Secret {
+        metadata: ObjectMeta {
+            name: Some(SECRET_NAME.to_owned()),
+            namespace: Some(namespace.to_owned()),
+            labels: Some([(MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned())].into()),
+            annotations: Some([(EXPIRES_AT_ANNOTATION.to_owned(), expirations)].into()),
+            ..ObjectMeta::default()
         },
-        "data": data,
-    });
-    let written = api.apply::<Value>(&secrets, SECRET_NAME, &secret).await;
+        data: Some(data),
+        ..Secret::default()
+    };
+    let written = cluster::apply(client, &secret).await;
     written.map(|_| false).map_err(|error| error.to_string())
 }
 
@@ -205,8 +206,8 @@ fn next_without_token<'a>(
     })
 }
 
-fn token_expirations(secret: &Value) -> BTreeMap<String, Timestamp> {
-    let entries = secret["metadata"]["annotations"][EXPIRES_AT_ANNOTATION].as_str();
+fn token_expirations(secret: &Secret) -> BTreeMap<String, Timestamp> {
+    let entries = secret.annotations().get(EXPIRES_AT_ANNOTATION);
     let entries: Option<BTreeMap<String, String>> =
         entries.and_then(|entries| serde_json::from_str(entries).ok());
     let entries = entries.unwrap_or_default().into_iter();
@@ -223,8 +224,8 @@ mod tests {
     fn new_nodes_get_tokens_one_at_a_time() {
         let nodes = ["a", "b", "c"].map(str::to_owned);
         let annotation = r#"{"b":"2026-12-21T12:00:00Z","c":"2026-12-20T12:00:00Z"}"#;
-        let secret =
-            json!({ "metadata": { "annotations": { EXPIRES_AT_ANNOTATION: annotation } } });
+        let mut secret = Secret::default();
+        (secret.annotations_mut()).insert(EXPIRES_AT_ANNOTATION.to_owned(), annotation.to_owned());
         let expirations = token_expirations(&secret);
         let now = "2026-12-21T00:00:00Z".parse().unwrap();
         let next = |voters: &[&str]| {

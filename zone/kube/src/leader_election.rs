@@ -5,15 +5,16 @@ use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
-use k8s_openapi::api::coordination::v1::Lease;
-use serde_json::{Value, json};
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::{Api, Client};
 use tokio::time::Instant;
 use torii_runtime::clock;
 
-use crate::api::{ApiError, ClusterApi, Collection};
+use crate::cluster::{ApiError, post_params};
 
 /// Time without a renewal after which other replicas may acquire the Lease.
-const LEASE_DURATION: Duration = Duration::from_secs(15);
+const LEASE_DURATION_SECS: i32 = 15;
 /// Time without a successful renewal after which the holder stops its work.
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// Interval for renewing and for polling the Lease.
@@ -22,23 +23,21 @@ pub(crate) const RETRY_PERIOD: Duration = Duration::from_secs(4);
 /// One replica's view of a Lease.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderElector {
-    api: ClusterApi,
-    collection: Collection,
+    leases: Api<Lease>,
     /// Name of the Lease.
     name: &'static str,
-    namespace: String,
     /// Unique identity of this replica.
     identity: String,
     /// Last observed spec and the local time at which it was first seen. Expiry does not rely on
     /// other replicas' clocks.
-    observed: Option<(Value, Instant)>,
+    observed: Option<(LeaseSpec, Instant)>,
     /// Last renewal by another holder, by that holder's clock.
     renewed_elsewhere: Option<SystemTime>,
     /// The `acquireTime` that this replica last wrote. It remains in the Lease after a release.
-    last_acquire_time: Option<Value>,
+    last_acquire_time: Option<MicroTime>,
     /// The Lease as last written. A renewal skips the read, and fails with a conflict if another
     /// replica has taken over.
-    last_written: Option<Value>,
+    last_written: Option<Lease>,
     /// Time at which the last successful write was sent. Other replicas can see the write long
     /// before its response arrives.
     last_renewed_at: Option<Instant>,
@@ -54,11 +53,10 @@ enum LeaseAction {
 }
 
 /// Decides whether to write a Lease whose spec has not changed for the given duration.
-fn decide(spec: &Value, identity: &str, unchanged_for: Duration) -> LeaseAction {
-    let holder = spec["holderIdentity"].as_str().unwrap_or_default();
-    let lease_duration = spec["leaseDurationSeconds"]
-        .as_u64()
-        .map_or(LEASE_DURATION, Duration::from_secs);
+fn decide(spec: &LeaseSpec, identity: &str, unchanged_for: Duration) -> LeaseAction {
+    let holder = holder(spec);
+    let seconds = spec.lease_duration_seconds.unwrap_or(LEASE_DURATION_SECS);
+    let lease_duration = Duration::from_secs(seconds.unsigned_abs().into());
     if holder.is_empty() || holder == identity || unchanged_for > lease_duration {
         LeaseAction::Write
     } else {
@@ -66,32 +64,36 @@ fn decide(spec: &Value, identity: &str, unchanged_for: Duration) -> LeaseAction 
     }
 }
 
+/// Returns the identity of the holder, which is empty if the Lease is free.
+fn holder(spec: &LeaseSpec) -> &str {
+    spec.holder_identity.as_deref().unwrap_or_default()
+}
+
 /// Builds the Lease spec with `identity` as the holder.
-fn holder_spec(before: &Value, identity: &str, now: Timestamp) -> Value {
-    let now = now.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string();
-    let is_holder = before["holderIdentity"] == identity;
-    let transitions = before["leaseTransitions"].as_u64().unwrap_or_default();
-    json!({
-        "holderIdentity": identity,
-        "leaseDurationSeconds": LEASE_DURATION.as_secs(),
-        "acquireTime": if is_holder { before["acquireTime"].clone() } else { now.clone().into() },
-        "renewTime": now,
-        "leaseTransitions": if is_holder { transitions } else { transitions + 1 },
-    })
+fn holder_spec(before: LeaseSpec, identity: &str, now: Timestamp) -> LeaseSpec {
+    // Truncate as the API server does, so that this replica recognizes the time later.
+    let now = MicroTime(Timestamp::from_microsecond(now.as_microsecond()).unwrap_or(now));
+    let is_holder = holder(&before) == identity;
+    let transitions = before.lease_transitions.unwrap_or_default();
+    LeaseSpec {
+        holder_identity: Some(identity.to_owned()),
+        lease_duration_seconds: Some(LEASE_DURATION_SECS),
+        acquire_time: before
+            .acquire_time
+            .filter(|_| is_holder)
+            .or_else(|| Some(now.clone())),
+        renew_time: Some(now),
+        lease_transitions: Some(transitions.saturating_add(i32::from(!is_holder))),
+        ..LeaseSpec::default()
+    }
 }
 
 impl LeaderElector {
-    pub(crate) fn new(
-        api: ClusterApi,
-        name: &'static str,
-        namespace: &str,
-        identity: &str,
-    ) -> Self {
+    /// Creates an elector. `client` must not retry requests, or a change of holder is noticed late.
+    pub(crate) fn new(client: Client, name: &'static str, namespace: &str, identity: &str) -> Self {
         Self {
-            api,
+            leases: Api::namespaced(client, namespace),
             name,
-            collection: Collection::builtin::<Lease>(Some(namespace)),
-            namespace: namespace.to_owned(),
             identity: identity.to_owned(),
             observed: None,
             renewed_elsewhere: None,
@@ -101,8 +103,9 @@ impl LeaderElector {
         }
     }
 
-    /// Waits until this replica holds the Lease.
-    pub(crate) async fn acquire(&mut self) {
+    /// Waits until this replica holds the Lease. Calls `on_wait` after each failed attempt, with
+    /// the error, or with `None` if another replica is the holder.
+    pub(crate) async fn acquire(&mut self, mut on_wait: impl FnMut(Option<&str>)) {
         let mut last_logged = None;
         loop {
             let error = match self.try_acquire_or_renew().await {
@@ -110,6 +113,7 @@ impl LeaderElector {
                 Ok(false) => None,
                 Err(error) => Some(error.to_string()),
             };
+            on_wait(error.as_deref());
             // Log only changes, because an API server outage can be long.
             if last_logged.as_ref() != Some(&error) {
                 match &error {
@@ -172,36 +176,35 @@ impl LeaderElector {
 
     /// Returns the renewal time in `spec` unless this replica wrote it. A released Lease still
     /// shows when its holder was last alive.
-    fn other_holder_renew_time(&self, spec: &Value) -> Option<SystemTime> {
-        let is_holder = spec["holderIdentity"] == self.identity.as_str()
-            || self.last_acquire_time.as_ref() == Some(&spec["acquireTime"]);
-        let renewed: Timestamp = spec["renewTime"].as_str()?.parse().ok()?;
-        (!is_holder).then(|| renewed.into())
+    fn other_holder_renew_time(&self, spec: &LeaseSpec) -> Option<SystemTime> {
+        let is_holder = holder(spec) == self.identity
+            || (spec.acquire_time.is_some() && spec.acquire_time == self.last_acquire_time);
+        let renewed = spec.renew_time.as_ref()?;
+        (!is_holder).then(|| renewed.0.into())
     }
 
     /// Releases the Lease so that another replica can acquire it immediately.
     pub(crate) async fn release(&self) {
-        let lease: Result<Option<Value>, _> = self.api.get(&self.collection, self.name).await;
-        if let Ok(Some(mut lease)) = lease
-            && lease["spec"]["holderIdentity"] == self.identity.as_str()
+        if let Ok(mut lease) = self.leases.get(self.name).await
+            && let Some(spec) = lease
+                .spec
+                .as_mut()
+                .filter(|spec| holder(spec) == self.identity)
         {
-            lease["spec"]["holderIdentity"] = "".into();
-            let released = self
-                .api
-                .put::<Value>(&self.collection, self.name, &lease, true)
-                .await;
-            if let Err(error) = released {
+            spec.holder_identity = Some(String::new());
+            let released = self.leases.replace(self.name, &post_params(), &lease).await;
+            if let Err(error) = released.map_err(ApiError::from) {
                 tracing::debug!(%error, "failed to release Lease; it will expire");
             }
         }
     }
 
-    /// Gets the Lease, if it exists, and the local time since which it has been unchanged.
-    async fn observe(&mut self) -> Result<(Option<Value>, Instant), ApiError> {
-        let current: Option<Value> = self.api.get(&self.collection, self.name).await?;
-        let spec = current
-            .as_ref()
-            .map_or(&Value::Null, |lease| &lease["spec"]);
+    /// Gets the Lease, or an empty one if it does not exist, and the local time since which it has
+    /// been unchanged.
+    async fn observe(&mut self) -> Result<(Lease, Instant), ApiError> {
+        let mut current = self.leases.get_opt(self.name).await?.unwrap_or_default();
+        current.metadata.name = Some(self.name.to_owned());
+        let spec = &*current.spec.get_or_insert_default();
         let since = match &self.observed {
             Some((observed, since)) if observed == spec => *since,
             _ => {
@@ -217,33 +220,30 @@ impl LeaderElector {
     /// Tries to acquire or renew the Lease. Returns `true` if this replica holds it.
     pub(crate) async fn try_acquire_or_renew(&mut self) -> Result<bool, ApiError> {
         if let Some(lease) = self.last_written.take()
-            && self.write(lease, true).await?
+            && self.write(lease).await?
         {
             return Ok(true);
         }
-        let (current, since) = self.observe().await?;
-        let exists = current.is_some();
-        let lease = current.unwrap_or_else(|| {
-            json!({
-                "apiVersion": "coordination.k8s.io/v1",
-                "kind": "Lease",
-                "metadata": { "name": self.name, "namespace": self.namespace },
-            })
-        });
-        if decide(&lease["spec"], &self.identity, since.elapsed()) == LeaseAction::Wait {
+        let (lease, since) = self.observe().await?;
+        let action = |spec| decide(spec, &self.identity, since.elapsed());
+        if lease.spec.as_ref().map(action) == Some(LeaseAction::Wait) {
             return Ok(false);
         }
-        self.write(lease, exists).await
+        self.write(lease).await
     }
 
     /// Writes the Lease with this replica as the holder. Returns `false` if the Lease has changed
     /// since it was read.
-    async fn write(&mut self, mut lease: Value, exists: bool) -> Result<bool, ApiError> {
-        lease["spec"] = holder_spec(&lease["spec"], &self.identity, clock::now());
-        self.last_acquire_time = Some(lease["spec"]["acquireTime"].clone());
+    async fn write(&mut self, mut lease: Lease) -> Result<bool, ApiError> {
+        let spec = holder_spec(lease.spec.unwrap_or_default(), &self.identity, clock::now());
+        self.last_acquire_time.clone_from(&spec.acquire_time);
+        lease.spec = Some(spec);
         let sent_at = Instant::now();
-        let written = self.api.put(&self.collection, self.name, &lease, exists);
-        match written.await {
+        let written = match lease.metadata.resource_version {
+            Some(_) => self.leases.replace(self.name, &post_params(), &lease).await,
+            None => self.leases.create(&post_params(), &lease).await,
+        };
+        match written.map_err(ApiError::from) {
             Ok(written) => {
                 self.last_written = Some(written);
                 self.last_renewed_at = Some(sent_at);
@@ -260,45 +260,46 @@ impl LeaderElector {
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use axum::http::Method;
     use axum::{Json, Router};
     use futures::FutureExt as _;
 
     use super::*;
-    use crate::fakes::{FakeApiServer, serve};
+    use crate::cluster::stub_client;
+
+    fn elector(router: Router) -> LeaderElector {
+        LeaderElector::new(stub_client(router), "lease", "system", "a")
+    }
+
+    fn held_by(identity: &str) -> LeaseSpec {
+        holder_spec(LeaseSpec::default(), identity, clock::now())
+    }
 
     #[tokio::test]
     async fn released_lease_reports_last_renewal_of_other_holder() {
-        let (cluster, api) = FakeApiServer::start().await;
-        let free = json!({ "metadata": { "name": "lease", "namespace": "system" }, "spec": {} });
-        cluster.put("leases", free);
-        let pod = |identity| LeaderElector::new(api.clone(), "lease", "system", identity);
-        let (mut first, mut second) = (pod("a"), pod("b"));
-        assert!(first.try_acquire_or_renew().await.unwrap());
-        assert_eq!(first.renewed_elsewhere(), None);
-        first.release().await;
-        assert!(second.try_acquire_or_renew().await.unwrap());
-        assert!(second.renewed_elsewhere().is_some());
+        let mut pod = elector(Router::new());
+        assert_eq!(pod.other_holder_renew_time(&held_by("a")), None);
+        let released = LeaseSpec {
+            holder_identity: Some(String::new()),
+            ..held_by("b")
+        };
+        let stored = serde_json::to_string(&released).unwrap();
+        let stored: LeaseSpec = serde_json::from_str(&stored).unwrap();
+        assert!(pod.other_holder_renew_time(&stored).is_some());
         // A Lease that this replica released says nothing about other replicas.
-        second.release().await;
-        second.last_written = None;
-        assert!(second.try_acquire_or_renew().await.unwrap());
-        assert_eq!(second.renewed_elsewhere(), None);
+        pod.last_acquire_time = released.acquire_time;
+        assert_eq!(pod.other_holder_renew_time(&stored), None);
     }
 
     #[tokio::test]
     async fn renew_deadline_starts_when_request_is_sent() {
         let received_at = Arc::new(Mutex::new(None));
         let recorder = Arc::clone(&received_at);
-        let handler = move |method: Method, Json(lease): Json<Value>| {
-            if method == Method::PUT {
-                recorder.lock().unwrap().get_or_insert_with(Instant::now);
-            }
+        let handler = move |Json(lease): Json<Lease>| {
+            recorder.lock().unwrap().get_or_insert_with(Instant::now);
             async { Json(lease) }
         };
-        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
-        let mut pod = LeaderElector::new(api, "lease", "system", "a");
-        pod.last_written = Some(json!({}));
+        let mut pod = elector(Router::new().fallback(handler));
+        pod.last_written = Some(Lease::default());
         assert!(pod.try_acquire_or_renew().await.unwrap());
         assert!(pod.last_renewed_at < *received_at.lock().unwrap());
 
@@ -307,34 +308,38 @@ mod tests {
         assert!(pod.hold().now_or_never().is_some());
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn holder_stops_at_renew_deadline_when_api_server_hangs() {
+        let mut pod = elector(Router::new().fallback(std::future::pending::<()>));
+        let renewed = Instant::now();
+        pod.last_renewed_at = Some(renewed);
+        pod.hold().await;
+        assert_eq!(renewed.elapsed(), RENEW_DEADLINE);
+    }
+
     #[test]
     fn lease_is_acquired_when_free_own_or_expired() {
-        let held = json!({ "holderIdentity": "b", "leaseDurationSeconds": 15 });
-        let after = |spec: &Value, seconds| decide(spec, "a", Duration::from_secs(seconds));
-        assert_eq!(after(&held, 15), LeaseAction::Wait);
-        assert_eq!(after(&held, 16), LeaseAction::Write);
-        assert_eq!(
-            after(&json!({ "holderIdentity": "" }), 0),
-            LeaseAction::Write
-        );
-        assert_eq!(
-            after(&json!({ "holderIdentity": "a" }), 0),
-            LeaseAction::Write
-        );
-        assert_eq!(after(&Value::Null, 0), LeaseAction::Write);
+        let after = |holder, seconds| decide(&held_by(holder), "a", Duration::from_secs(seconds));
+        assert_eq!(after("b", 15), LeaseAction::Wait);
+        assert_eq!(after("b", 16), LeaseAction::Write);
+        assert_eq!(after("", 0), LeaseAction::Write);
+        assert_eq!(after("a", 0), LeaseAction::Write);
+        let new = LeaseSpec::default();
+        assert_eq!(decide(&new, "a", Duration::ZERO), LeaseAction::Write);
         // The holder must stop before another replica can start.
-        assert!(RENEW_DEADLINE + RETRY_PERIOD < LEASE_DURATION);
+        let stopped_after = (RENEW_DEADLINE + RETRY_PERIOD).as_secs();
+        assert_eq!(after("b", stopped_after + 1), LeaseAction::Wait);
     }
 
     #[test]
     fn holder_change_increments_lease_transitions() {
         let at = |second| Timestamp::from_second(second).unwrap();
-        let first = holder_spec(&Value::Null, "a", at(0));
-        let second = holder_spec(&first, "a", at(4));
-        let third = holder_spec(&second, "b", at(60));
-        assert_eq!(second["acquireTime"], "1970-01-01T00:00:00.000000Z");
-        assert_eq!(second["renewTime"], "1970-01-01T00:00:04.000000Z");
-        let transitions = [&first, &second, &third].map(|spec| spec["leaseTransitions"].as_u64());
+        let first = holder_spec(LeaseSpec::default(), "a", at(0));
+        let second = holder_spec(first.clone(), "a", at(4));
+        let third = holder_spec(second.clone(), "b", at(60));
+        assert_eq!(second.acquire_time, Some(MicroTime(at(0))));
+        assert_eq!(second.renew_time, Some(MicroTime(at(4))));
+        let transitions = [first, second, third].map(|spec| spec.lease_transitions);
         assert_eq!(transitions, [Some(1), Some(1), Some(2)]);
     }
 }

@@ -1,12 +1,12 @@
 //! Kubernetes controllers and admission webhooks for Torii.
 //!
 //! They run as a separate binary, `torii-kube`, so the control plane does not depend on Kubernetes.
-//! The controllers use the control plane's public REST API like any other client, and build API
-//! server requests with the `kube` crate's types. Reconciliation logic is pure, and I/O is confined
-//! to the client modules.
+//! The controllers use the control plane's public REST API like any other client, and the
+//! `kube` crate's client and runtime for the API server. Desired states are computed by pure
+//! functions.
 
-mod api;
 mod ca_publisher;
+mod cluster;
 mod conditions;
 mod config;
 mod connections;
@@ -14,10 +14,7 @@ mod control_plane;
 pub mod crds;
 mod events;
 mod failover;
-#[cfg(test)]
-mod fakes;
 mod gateway_instance;
-mod http;
 mod injection;
 mod join_tokens;
 mod leader_election;
@@ -26,7 +23,8 @@ mod proxy;
 mod resource_sync;
 mod run;
 mod start;
+mod telemetry;
 mod webhook;
-mod work_queue;
 
 pub use start::{command, main};
+pub use telemetry::describe_metrics;

@@ -16,7 +16,7 @@ mod token;
 mod token_issuer;
 mod workload;
 
-pub(crate) use controller::{PodContext, run};
+pub(crate) use controller::{CONTROLLER, PodContext, start};
 pub(crate) use gc::delete_orphans;
 pub(crate) use observed::{SIDECAR, StringMap, parse_bool};
 pub(crate) use ownership::PodOrigin;

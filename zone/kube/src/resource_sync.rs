@@ -12,6 +12,7 @@ mod served_condition;
 mod state;
 mod status_poll;
 
-pub(crate) use controller::{ResourceSyncContext, kinds, run, target_mode};
+use controller::api_resource;
+pub(crate) use controller::{CONTROLLER, ResourceSyncContext, kinds, start, target_mode};
 pub(crate) use convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
 pub(crate) use state::SyncState;

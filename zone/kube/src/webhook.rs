@@ -9,12 +9,12 @@ mod inject;
 mod metrics;
 mod queue;
 mod server;
+mod start;
 #[cfg(test)]
 mod tests;
 mod validate;
 
-pub(crate) use certs::{WebhookCerts, update_ca_bundle};
 pub(crate) use inject::Injector;
 pub(crate) use metrics::WEBHOOK_METRICS;
-pub(crate) use server::{router, serve};
+pub(crate) use start::{start, sync_ca_bundle};
 pub(crate) use validate::AdmissionValidator;

@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "\
 
 Each control plane serves metrics at `/metrics` on port 5680 in the Prometheus text format. Torii's metrics have a `role` label
 (`global` or `zone`) and a `node` or `zone` label with the name of the process. Histogram buckets range from 0.1 ms to 10 s.
-A metric appears once it has a value.";
+A metric appears once it has a value. The Kubernetes controllers have [their own metrics](torii-kube-metrics.md).";
 
 #[test]
 fn page_is_up_to_date() {

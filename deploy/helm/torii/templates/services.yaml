@@ -15,9 +15,9 @@ spec:
     # `torii-kube failover` sets this label on the active pod.
     torii.io/active: "yes"
     {{- end }}
-  {{- if eq $mode "standalone" }}
-  # The pod is not ready while its global container is down, but the zone container still serves xDS and proxies have
-  # no other control plane.
+  {{- if ne $mode "global" }}
+  # The pod is not ready while its `kube` or `global` container is not, but the zone container still serves xDS and
+  # proxies have no other control plane. In zone mode, the label above is set only when the zone is ready.
   publishNotReadyAddresses: true
   {{- end }}
   ports:

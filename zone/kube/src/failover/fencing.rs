@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use http::Uri;
 use k8s_openapi::api::core::v1::Pod;
-use serde_json::Value;
+use kube::{Api, Client};
 use tokio::time::Instant;
 use torii_auth::tls::write_private;
 use torii_runtime::Backoff;
 
 use super::identity_secret::ZoneIdentitySecret;
 use super::standby_snapshot::SNAPSHOT_FILE;
-use crate::api::{ClusterApi, Collection};
+use crate::cluster::ApiError;
 use crate::config::FailoverFlags;
 
 /// How long to keep trying to reach the previous leader. Usually it is gone, and a new pod with the
@@ -28,7 +28,7 @@ const FENCING_TIMEOUT: Duration = Duration::from_secs(120);
 /// expires. Its final snapshot is saved unless `leader_file` exists, which means that this pod
 /// already has newer state.
 pub(super) async fn fence_previous_leader(
-    api: &ClusterApi,
+    api: &Client,
     flags: &FailoverFlags,
     leader_file: &Path,
     previous: &str,
@@ -70,20 +70,20 @@ pub(super) async fn fence_previous_leader(
 
 /// Asks the pod to step down and returns its final snapshot, or `None` if the pod does not exist.
 async fn request_step_down(
-    api: &ClusterApi,
+    api: &Client,
     flags: &FailoverFlags,
     address: &Uri,
     pod: &str,
 ) -> Result<Option<bytes::Bytes>, String> {
-    let pods = Collection::builtin::<Pod>(Some(&flags.namespace));
-    let object: Option<Value> = api
-        .get(&pods, pod)
-        .await
-        .map_err(|error| error.to_string())?;
-    let Some(object) = object else {
+    let pods = Api::<Pod>::namespaced(api.clone(), &flags.namespace);
+    let object = pods.get_opt(pod).await;
+    let Some(object) = object.map_err(|error| ApiError::from(error).to_string())? else {
         return Ok(None);
     };
-    let ip = object["status"]["podIP"].as_str().unwrap_or_default();
+    let ip = object
+        .status
+        .and_then(|status| status.pod_ip)
+        .unwrap_or_default();
     let ip: IpAddr = ip
         .parse()
         .map_err(|_| "the pod has no IP address".to_owned())?;
@@ -103,16 +103,12 @@ mod tests {
     use axum::Router;
     use axum::extract::Query;
     use axum::routing::post;
-    use base64::Engine as _;
-    use base64::engine::general_purpose::STANDARD;
     use jiff::Timestamp;
-    use serde_json::json;
     use torii_auth::tls::{Ca, ClientAuth, TlsIdentity, server_config};
     use torii_runtime::{ServeOptions, Shutdown};
 
     use super::*;
-    use crate::failover::initial_leader_flags;
-    use crate::fakes::FakeApiServer;
+    use crate::failover::{initial_leader_flags, running_zone_client};
 
     /// Starts a fake control plane. Its certificate has the Service name, not the pod IP.
     async fn start_control_plane(ca: &Ca, router: Router) -> u16 {
@@ -140,20 +136,7 @@ mod tests {
         };
         let router = Router::new().route("/torii/standby", post(step_down));
         let port = start_control_plane(&ca, router).await;
-        let (cluster, api) = FakeApiServer::start().await;
-        let meta = json!({ "name": "pod-1", "namespace": "system" });
-        let status = json!({ "podIP": "127.0.0.1" });
-        cluster.put("pods", json!({ "metadata": meta, "status": status }));
-        let data = [
-            ("ca.crt", ca.certificate_pem()),
-            ("admin-token", "a.b.c"),
-            ("ca.key", "key"),
-            ("own.backup", "own"),
-        ];
-        let data = data.map(|(name, text)| (name.to_owned(), STANDARD.encode(text).into()));
-        let data = serde_json::Map::from_iter(data);
-        let meta = json!({ "name": "torii-zone", "namespace": "system" });
-        cluster.put("secrets", json!({ "metadata": meta, "data": data }));
+        let api = running_zone_client(ca.certificate_pem());
 
         let dir = tempfile::tempdir().unwrap();
         let address = format!("https://torii.system:{port}").parse().unwrap();

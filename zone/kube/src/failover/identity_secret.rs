@@ -7,14 +7,16 @@ use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
+use futures::stream::BoxStream;
 use http::Uri;
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::{Value, json};
+use kube::api::Patch;
+use kube::core::{ObjectMeta, PartialObjectMetaExt as _};
+use kube::{Api, Client, ResourceExt as _};
 use torii_auth::tls::write_private;
 
-use crate::api::{ApiError, ClusterApi, Collection, FIELD_MANAGER, WatchTarget, WatcherEvent};
+use crate::cluster::{self, ApiError, FIELD_MANAGER, MANAGED_BY_LABEL, patch_params, watch_named};
 use crate::control_plane::ControlPlaneClient;
 
 /// Name of the Secret.
@@ -46,22 +48,25 @@ pub(super) struct ZoneIdentitySecret {
     files: ZoneIdentityFiles,
 }
 
-/// Returns a watch target for the Secret.
-pub(super) fn watch_target(namespace: &str) -> WatchTarget {
-    WatchTarget {
-        fields: format!("metadata.name={SECRET_NAME}"),
-        ..WatchTarget::all(Collection::builtin::<Secret>(Some(namespace)))
-    }
+/// Error from reading the Secret.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum IdentitySecretError {
+    /// The request failed.
+    #[error(transparent)]
+    Api(#[from] ApiError),
+    /// The Secret was modified. With only some of the files, proxies would see a different zone.
+    #[error("Secret {SECRET_NAME} must contain ca.crt, ca.key and own.backup")]
+    Incomplete,
+}
+
+/// Watches the Secret, which is `None` while it does not exist.
+pub(super) fn watch(client: &Client, namespace: &str) -> BoxStream<'static, Option<Secret>> {
+    watch_named(Api::namespaced(client.clone(), namespace), SECRET_NAME)
 }
 
 /// Returns `true` if the Secret was deleted or modified and must be saved again. Otherwise the next
 /// leader would start with an outdated or a new identity.
-pub(super) fn needs_save(event: &WatcherEvent<Value>, dir: &Path, pod: &str) -> bool {
-    let stored = match event {
-        WatcherEvent::Listed(secrets) => secrets.first(),
-        WatcherEvent::Applied(secret) => Some(secret),
-        WatcherEvent::Deleted(_) => None,
-    };
+pub(super) fn needs_save(stored: Option<&Secret>, dir: &Path, pod: &str) -> bool {
     let Some(Ok(stored)) = stored.map(ZoneIdentitySecret::parse) else {
         return true;
     };
@@ -74,13 +79,20 @@ pub(super) fn needs_save(event: &WatcherEvent<Value>, dir: &Path, pod: &str) -> 
 /// Records the leader when its files could not be saved, so that other pods treat their stores as
 /// stale.
 pub(super) async fn record_leader(
-    api: &ClusterApi,
+    client: &Client,
     namespace: &str,
     leader: &str,
 ) -> Result<(), ApiError> {
-    let secrets = Collection::builtin::<Secret>(Some(namespace));
-    let annotations = BTreeMap::from([(LAST_LEADER_ANNOTATION.to_owned(), leader.to_owned())]);
-    match api.annotate(&secrets, SECRET_NAME, &annotations).await {
+    let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+    let metadata = ObjectMeta {
+        annotations: Some([(LAST_LEADER_ANNOTATION.to_owned(), leader.to_owned())].into()),
+        ..ObjectMeta::default()
+    };
+    let patch = Patch::Merge(metadata.into_request_partial::<Secret>());
+    let patched = secrets
+        .patch_metadata(SECRET_NAME, &patch_params(), &patch)
+        .await;
+    match patched.map(drop).map_err(ApiError::from) {
         // Without the Secret only the initial leader can start, and it has its own store.
         Err(error) if error.is_not_found() => Ok(()),
         result => result,
@@ -116,37 +128,35 @@ impl ZoneIdentityFiles {
     /// Writes the files to the Secret.
     pub(super) async fn save(
         &self,
-        api: &ClusterApi,
+        client: &Client,
         namespace: &str,
         leader: &str,
     ) -> Result<(), ApiError> {
         let data = self.0.iter();
-        let data: BTreeMap<_, _> = data
-            .map(|(name, content)| (name, BASE64.encode(content)))
-            .collect();
-        let secret = json!({
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": {
-                "name": SECRET_NAME,
-                "namespace": namespace,
-                "labels": { "app.kubernetes.io/managed-by": FIELD_MANAGER },
-                "annotations": { LAST_LEADER_ANNOTATION: leader },
+        let data = data.map(|(name, content)| (name.clone(), ByteString(content.clone())));
+        let secret = Secret {
+            metadata: ObjectMeta {
+                name: Some(SECRET_NAME.to_owned()),
+                namespace: Some(namespace.to_owned()),
+                labels: Some([(MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned())].into()),
+                annotations: Some([(LAST_LEADER_ANNOTATION.to_owned(), leader.to_owned())].into()),
+                ..ObjectMeta::default()
             },
-            "data": data,
-        });
-        let secrets = Collection::builtin::<Secret>(Some(namespace));
-        api.apply::<Value>(&secrets, SECRET_NAME, &secret)
-            .await
-            .map(drop)
+            data: Some(data.collect()),
+            ..Secret::default()
+        };
+        cluster::apply(client, &secret).await.map(drop)
     }
 }
 
 impl ZoneIdentitySecret {
     /// Reads the Secret. Returns `None` if there has never been a leader.
-    pub(super) async fn fetch(api: &ClusterApi, namespace: &str) -> Result<Option<Self>, ApiError> {
-        let secrets = Collection::builtin::<Secret>(Some(namespace));
-        let secret: Option<Value> = api.get(&secrets, SECRET_NAME).await?;
+    pub(super) async fn fetch(
+        client: &Client,
+        namespace: &str,
+    ) -> Result<Option<Self>, IdentitySecretError> {
+        let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+        let secret = secrets.get_opt(SECRET_NAME).await.map_err(ApiError::from)?;
         secret.map(|secret| Self::parse(&secret)).transpose()
     }
 
@@ -183,30 +193,17 @@ impl ZoneIdentitySecret {
         Ok((ca, token.trim().to_owned()))
     }
 
-    fn parse(secret: &Value) -> Result<Self, ApiError> {
-        let invalid = |name: &str| {
-            ApiError::Codec(format!(
-                "Secret {SECRET_NAME} has invalid or missing {name}"
-            ))
-        };
-        let mut files = BTreeMap::new();
-        for name in IDENTITY_FILES {
-            if let Some(data) = secret["data"][name].as_str() {
-                let content = BASE64.decode(data).map_err(|_| invalid(name))?;
-                files.insert(name.to_owned(), content);
-            }
-        }
-        let files = ZoneIdentityFiles(files);
+    fn parse(secret: &Secret) -> Result<Self, IdentitySecretError> {
+        let file = |name: &str| Some((name.to_owned(), secret.data.as_ref()?.get(name)?.0.clone()));
+        let files = ZoneIdentityFiles(IDENTITY_FILES.into_iter().filter_map(file).collect());
         if !files.is_complete() {
-            // The Secret was modified. With only some of the files, proxies would see a different
-            // zone.
-            return Err(invalid("ca.crt, ca.key and own.backup"));
+            return Err(IdentitySecretError::Incomplete);
         }
         let leader = [LAST_LEADER_ANNOTATION, LEGACY_LAST_LEADER_ANNOTATION]
             .into_iter()
-            .find_map(|name| secret["metadata"]["annotations"][name].as_str());
+            .find_map(|name| secret.annotations().get(name));
         Ok(Self {
-            leader: leader.unwrap_or_default().to_owned(),
+            leader: leader.cloned().unwrap_or_default(),
             files,
         })
     }
@@ -238,7 +235,13 @@ impl ZoneIdentitySecret {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    fn parse(secret: Value) -> Result<ZoneIdentitySecret, IdentitySecretError> {
+        ZoneIdentitySecret::parse(&serde_json::from_value(secret).unwrap())
+    }
 
     fn write(dir: &Path, files: &[&str], text: &str) {
         fs::create_dir_all(dir.join(STORE_DIR)).unwrap();
@@ -278,7 +281,7 @@ mod tests {
         let leader = |annotations: Value| {
             let data = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
             let secret = json!({ "metadata": { "annotations": annotations }, "data": data });
-            ZoneIdentitySecret::parse(&secret).ok().unwrap().leader
+            parse(secret).ok().unwrap().leader
         };
         assert_eq!(leader(json!({ "torii.io/leader": "pod-0" })), "pod-0");
         let both = json!({ "torii.io/leader": "pod-0", "torii.io/last-leader": "pod-1" });
@@ -289,19 +292,13 @@ mod tests {
     fn incomplete_secret_is_rejected() {
         let secret = |data: Value| json!({ "metadata": { "annotations": { LAST_LEADER_ANNOTATION: "pod-0" } }, "data": data });
         let complete = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
-        assert_eq!(
-            ZoneIdentitySecret::parse(&secret(complete))
-                .ok()
-                .unwrap()
-                .leader,
-            "pod-0"
-        );
+        assert_eq!(parse(secret(complete)).ok().unwrap().leader, "pod-0");
         for incomplete in [
             json!({ "ca.crt": "QQ==" }),
-            json!({ "ca.crt": "QQ==", "ca.key": "?", "own.backup": "QQ==" }),
+            json!({ "ca.crt": "QQ==", "own.backup": "QQ==" }),
             Value::Null,
         ] {
-            assert!(ZoneIdentitySecret::parse(&secret(incomplete)).is_err());
+            assert!(parse(secret(incomplete)).is_err());
         }
     }
 }

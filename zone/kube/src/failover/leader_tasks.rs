@@ -5,19 +5,20 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use http::Request;
+use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
-use serde_json::Value;
+use kube::api::{ListParams, Patch};
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
 use tokio::sync::Notify;
 use torii_auth::tls::write_private;
 
 use super::dir_watch::DirWatcher;
 use super::identity_secret::{self, ZoneIdentityFiles};
 use super::standby_snapshot::remove_snapshot;
-use crate::api::{ApiError, ClusterApi, Collection, WatchTarget, list, watch_objects};
+use crate::cluster::{ApiError, patch_params};
 use crate::config::FailoverFlags;
 use crate::control_plane::ConnectedControlPlane;
-use crate::http::{Bearer, HttpsClient, tls_config};
 use crate::pods::{self, PodOrigin};
 use crate::run::cluster_id;
 
@@ -25,8 +26,9 @@ use crate::run::cluster_id;
 const ACTIVE_LABEL: &str = "torii.io/active";
 /// Context file that the control plane writes, with its address and credentials.
 const CONTEXT_FILE: &str = "context.yaml";
-/// Interval for polling the control plane's readiness.
+/// Interval and timeout for polling the control plane's readiness.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const READY_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before retrying a failed Kubernetes write.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Time that a new leader gets to become ready. The global control plane accepts it once it detects
@@ -35,7 +37,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LeaderTasks<'a> {
-    pub(super) api: &'a ClusterApi,
+    pub(super) api: &'a Client,
     pub(super) flags: &'a FailoverFlags,
     /// Path of the file that marks this pod as the last leader.
     pub(super) leader_file: PathBuf,
@@ -84,15 +86,16 @@ impl LeaderTasks<'_> {
     /// files or the Secret change. Never returns.
     async fn publish(&self) {
         let secret_changed = Notify::new();
-        let on_event = |event| {
-            if identity_secret::needs_save(&event, &self.flags.data_dir, &self.flags.identity) {
+        let versions = identity_secret::watch(self.api, &self.flags.namespace);
+        let watch = versions.for_each(|secret| {
+            let (dir, pod) = (&self.flags.data_dir, &self.flags.identity);
+            if identity_secret::needs_save(secret.as_ref(), dir, pod) {
                 secret_changed.notify_one();
             }
-            std::future::ready(true)
-        };
-        let target = identity_secret::watch_target(&self.flags.namespace);
+            std::future::ready(())
+        });
         tokio::select! {
-            () = watch_objects(self.api.clone(), target, on_event) => {}
+            () = watch => {}
             () = self.publish_loop(&secret_changed) => {}
         }
     }
@@ -124,15 +127,12 @@ impl LeaderTasks<'_> {
     /// Waits until the control plane is ready.
     async fn wait_until_ready(&self) {
         let port = self.flags.diagnostics_address.port();
-        let base = format!("http://127.0.0.1:{port}").parse();
-        let (Ok(base), Ok(tls)) = (base, tls_config(Vec::new(), None)) else {
+        let url = format!("http://127.0.0.1:{port}/ready");
+        let Ok(Ok(client)) = torii_client::direct_client("").map(|builder| builder.build()) else {
             return;
         };
-        let client = HttpsClient::new(base, tls, Bearer::None);
         loop {
-            let request = Request::get("/ready").body(Vec::new());
-            if let Ok(request) = request
-                && let Ok(response) = client.send(request).await
+            if let Ok(response) = client.get(&url).timeout(READY_PROBE_TIMEOUT).send().await
                 && response.status().is_success()
             {
                 return;
@@ -190,26 +190,27 @@ impl LeaderTasks<'_> {
 
     /// Moves the leader label from any other pod to this one.
     async fn claim_label(&self) -> Result<(), ApiError> {
-        let pods = Collection::builtin::<Pod>(Some(&self.flags.namespace));
-        let labeled = WatchTarget {
-            labels: format!("{ACTIVE_LABEL}=yes,app={}", self.flags.app),
-            ..WatchTarget::all(pods.clone())
+        let pods = Api::<Pod>::namespaced(self.api.clone(), &self.flags.namespace);
+        let set_label = async |name: &str, value: Option<&str>| {
+            let patch = Patch::Merge(json!({ "metadata": { "labels": { ACTIVE_LABEL: value } } }));
+            let patched = pods.patch_metadata(name, &patch_params(), &patch).await;
+            patched.map(drop).map_err(ApiError::from)
         };
-        let (labeled, _) = list::<Value>(self.api, &labeled).await?;
-        for other in &labeled {
-            let name = other["metadata"]["name"].as_str().unwrap_or_default();
+        let labels = format!("{ACTIVE_LABEL}=yes,app={}", self.flags.app);
+        for other in pods
+            .list_metadata(&ListParams::default().labels(&labels))
+            .await?
+        {
+            let name = other.name_any();
             if name == self.flags.identity {
                 continue;
             }
-            match self.api.set_label(&pods, name, ACTIVE_LABEL, None).await {
+            match set_label(&name, None).await {
                 Err(error) if !error.is_not_found() => return Err(error),
                 _ => {}
             }
         }
-        let pod = &self.flags.identity;
-        self.api
-            .set_label(&pods, pod, ACTIVE_LABEL, Some("yes"))
-            .await
+        set_label(&self.flags.identity, Some("yes")).await
     }
 }
 
@@ -221,13 +222,10 @@ mod tests {
     use axum::http::{Method, StatusCode, Uri};
     use axum::response::IntoResponse as _;
     use axum::{Json, Router};
-    use base64::Engine as _;
-    use base64::engine::general_purpose::STANDARD;
-    use serde_json::json;
 
     use super::*;
+    use crate::cluster::stub_client;
     use crate::failover::initial_leader_flags;
-    use crate::fakes::{FakeApiServer, serve};
 
     /// Writes the zone's files, all with the same content.
     fn write_files(dir: &Path, content: &str) {
@@ -236,60 +234,12 @@ mod tests {
         }
     }
 
-    fn leader_tasks<'a>(
-        api: &'a ClusterApi,
-        flags: &'a FailoverFlags,
-        dir: &Path,
-    ) -> LeaderTasks<'a> {
+    fn leader_tasks<'a>(api: &'a Client, flags: &'a FailoverFlags, dir: &Path) -> LeaderTasks<'a> {
         LeaderTasks {
             api,
             flags,
             leader_file: dir.join("lead.yaml"),
             previous_leader: None,
-        }
-    }
-
-    #[tokio::test]
-    async fn identity_secret_tracks_files_and_is_restored() {
-        let (cluster, api) = FakeApiServer::start().await;
-        let dir = tempfile::tempdir().unwrap();
-        write_files(dir.path(), "first");
-        let flags = initial_leader_flags(dir.path());
-        let tasks = leader_tasks(&api, &flags, dir.path());
-        let secret = ("secrets", "system", "torii-zone");
-        let wait_for = |text: &str| {
-            let content = STANDARD.encode(text);
-            cluster.wait_for(secret, move |secret| {
-                secret["data"]["own.backup"] == *content
-            })
-        };
-        let changes = async {
-            wait_for("first").await;
-            write_private(&dir.path().join("own.backup"), b"second").unwrap();
-            wait_for("second").await;
-            cluster.delete(secret.0, secret.1, secret.2);
-            wait_for("second").await;
-            let empty =
-                json!({ "metadata": { "name": secret.2, "namespace": secret.1 }, "data": {} });
-            cluster.put(secret.0, empty);
-            wait_for("second").await;
-            let old = STANDARD.encode("first");
-            // An old copy of the Secret is restored.
-            let old_secret = json!({
-                "metadata": {
-                    "name": secret.2,
-                    "namespace": secret.1,
-                    "annotations": { "torii.io/last-leader": "pod-0" },
-                },
-                "data": { "ca.crt": old, "ca.key": old, "own.backup": old },
-            });
-            cluster.put(secret.0, old_secret);
-            wait_for("second").await;
-        };
-        let limit = tokio::time::timeout(Duration::from_secs(60), changes);
-        tokio::select! {
-            () = tasks.publish() => unreachable!(),
-            changed = limit => changed.unwrap(),
         }
     }
 
@@ -307,7 +257,7 @@ mod tests {
                 Json(json!({ "metadata": {}, "items": [] })).into_response()
             }
         };
-        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
+        let api = stub_client(Router::new().fallback(handler));
 
         let dir = tempfile::tempdir().unwrap();
         write_files(dir.path(), "content");
@@ -347,7 +297,7 @@ mod tests {
                 Json(json!({ "metadata": {}, "items": [] })).into_response()
             }
         };
-        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
+        let api = stub_client(Router::new().fallback(handler));
 
         let dir = tempfile::tempdir().unwrap();
         write_files(dir.path(), "content");

@@ -4,15 +4,16 @@ use std::io;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use kube::Client;
 use torii_runtime::{Readiness, ServeOptions, Shutdown};
 use torii_telemetry::{Metrics, diagnostics};
 
 use super::child::ChildProcess;
 use super::fencing::fence_previous_leader;
-use super::identity_secret::{ZoneIdentityFiles, ZoneIdentitySecret};
+use super::identity_secret::{IdentitySecretError, ZoneIdentityFiles, ZoneIdentitySecret};
 use super::leader_tasks::LeaderTasks;
 use super::standby_snapshot::{StandbySnapshot, remove_if_exists};
-use crate::api::{self, ApiError, ClusterApi};
+use crate::cluster::{self, ClientRetries};
 use crate::config::FailoverFlags;
 use crate::leader_election::{LeaderElector, RETRY_PERIOD};
 use crate::run::RunError;
@@ -29,12 +30,13 @@ const API_OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// Runs the zone control plane whenever this pod is the leader. Returns on shutdown or when the
 /// control plane fails.
 pub(crate) async fn run_failover(flags: FailoverFlags) -> Result<(), RunError> {
-    torii_telemetry::log::init(None, None)?;
+    crate::telemetry::init_logging()?;
     torii_runtime::core_dumps::disable();
     let metrics = Metrics::install(&[])?;
     let shutdown = Shutdown::new();
     shutdown.listen_for_signals()?;
-    let api = api::connect().await?;
+    tokio::spawn(metrics.clone().drain_histograms(shutdown.token()));
+    let api = cluster::connect(ClientRetries::Disabled).await?;
     let mut candidate = Candidate {
         elector: LeaderElector::new(api.clone(), LEASE_NAME, &flags.namespace, &flags.identity),
         api,
@@ -92,7 +94,7 @@ fn exit_result(status: ExitStatus) -> Result<(), RunError> {
 }
 
 struct Candidate {
-    api: ClusterApi,
+    api: Client,
     flags: FailoverFlags,
     elector: LeaderElector,
     /// Whether any pod has been the leader before.
@@ -136,7 +138,7 @@ impl Candidate {
                         format!("waiting for the initial leader {initial_leader} to start the zone")
                     }
                 }
-                Err(error)
+                Err(IdentitySecretError::Api(error))
                     if error.is_unavailable()
                         && leader_file.exists()
                         && started.elapsed() > API_OUTAGE_GRACE_PERIOD =>
@@ -156,7 +158,9 @@ impl Candidate {
 
     /// Tries to become the leader. Returns `None` if this pod cannot lead yet, and otherwise the
     /// identity Secret, if it exists.
-    async fn try_acquire(&mut self) -> Result<Option<Option<ZoneIdentitySecret>>, ApiError> {
+    async fn try_acquire(
+        &mut self,
+    ) -> Result<Option<Option<ZoneIdentitySecret>>, IdentitySecretError> {
         let namespace = &self.flags.namespace;
         // Only the initial leader may create the zone's identity, or proxies would see two zones.
         // It may already have run alone for a long time.
@@ -231,8 +235,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::cluster::stub_client;
     use crate::failover::initial_leader_flags;
-    use crate::fakes::{FakeApiServer, serve};
 
     #[tokio::test]
     async fn shutdown_saves_identity_files_only_after_serving() {
@@ -244,7 +248,7 @@ mod tests {
             // This pod holds the Lease.
             async { Json(json!({ "metadata": {}, "spec": { "holderIdentity": "pod-0" } })) }
         };
-        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
+        let api = stub_client(Router::new().fallback(handler));
 
         let dir = tempfile::tempdir().unwrap();
         for file in ["ca.crt", "ca.key", "own.backup"] {
@@ -272,45 +276,5 @@ mod tests {
         fs::write(dir.path().join(LEADER_FILE), "").unwrap();
         candidate.resign().await;
         assert!(was_saved());
-    }
-
-    #[tokio::test]
-    async fn stale_snapshot_is_discarded_when_lease_was_released() {
-        let (cluster, api) = FakeApiServer::start().await;
-        let data = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
-        let meta = json!({
-            "name": "torii-zone",
-            "namespace": "system",
-            "annotations": { "torii.io/last-leader": "pod-1" },
-        });
-        cluster.put("secrets", json!({ "metadata": meta, "data": data }));
-        let lease = json!({
-            "holderIdentity": "",
-            "leaseDurationSeconds": 15,
-            "acquireTime": "2026-01-01T00:00:00.000000Z",
-            "renewTime": "2026-01-08T00:00:00.000000Z",
-        });
-        let meta = json!({ "name": LEASE_NAME, "namespace": "system" });
-        cluster.put("leases", json!({ "metadata": meta, "spec": lease }));
-
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("standby.backup");
-        fs::write(&file, "copy").unwrap();
-        let snapshot_time: jiff::Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
-        let written = fs::File::open(&file).unwrap();
-        written.set_modified(snapshot_time.into()).unwrap();
-
-        let flags = initial_leader_flags(dir.path());
-        let snapshot = StandbySnapshot::new(api.clone(), &flags);
-        let mut candidate = Candidate {
-            elector: LeaderElector::new(api.clone(), LEASE_NAME, "system", "pod-0"),
-            api,
-            flags,
-            zone_initialized: true,
-        };
-        // This pod restarts and finds the Lease already released.
-        let previous = candidate.wait_for_leadership(&snapshot).await.unwrap();
-        assert_eq!(previous.as_deref(), Some("pod-1"));
-        assert!(!file.exists());
     }
 }

@@ -9,12 +9,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use http::Uri;
+use kube::Client;
 use tokio::time::Instant;
 use torii_auth::tls::write_private;
 use torii_runtime::Backoff;
 
 use super::identity_secret::ZoneIdentitySecret;
-use crate::api::ClusterApi;
 use crate::config::FailoverFlags;
 
 /// File name that the control plane reads the snapshot from. The file contains private keys.
@@ -31,7 +31,7 @@ const MAX_STALENESS: Duration = Duration::from_secs(180);
 
 /// Replicates the leader's state to the snapshot file.
 pub(super) struct StandbySnapshot {
-    api: ClusterApi,
+    api: Client,
     namespace: String,
     leader_address: Option<Uri>,
     dir: PathBuf,
@@ -74,7 +74,7 @@ pub(super) fn remove_snapshot(dir: &Path) -> io::Result<()> {
 }
 
 impl StandbySnapshot {
-    pub(super) fn new(api: ClusterApi, flags: &FailoverFlags) -> Self {
+    pub(super) fn new(api: Client, flags: &FailoverFlags) -> Self {
         Self {
             api,
             namespace: flags.namespace.clone(),

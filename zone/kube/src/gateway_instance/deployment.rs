@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::ResourceExt as _;
 use serde_json::json;
 use torii_resource::meta::label;
 use torii_resource::tags::Tags;
@@ -19,7 +20,7 @@ use super::desired::GatewaySettings;
 use super::observed::ObservedDeployment;
 use super::spec::GatewayInstance;
 use super::token::{self, TokenAnnotation};
-use crate::api::FIELD_MANAGER;
+use crate::cluster::FIELD_MANAGER;
 use crate::proxy::{
     IDENTITY_DIR, ProxyAnnotations, ProxyContainer, STOP_TIMEOUT_SECS, field_env_var, mount,
 };
@@ -237,14 +238,13 @@ fn desired_replicas(desired: Option<i32>, observed: Option<&ObservedDeployment>)
     let Some(observed) = observed else {
         return desired;
     };
-    let meta = &observed.metadata;
-    let last_requested = meta.annotations.get(REPLICAS_ANNOTATION);
+    let last_requested = observed.annotations().get(REPLICAS_ANNOTATION);
     let last_requested = last_requested.and_then(|replicas| replicas.parse().ok());
-    let is_this_controller = |manager: &String| manager == FIELD_MANAGER;
-    let owns_replicas = meta.replica_managers.iter().any(is_this_controller);
+    let is_this_controller = |manager: &str| manager == FIELD_MANAGER;
+    let owns_replicas = observed.replica_managers().any(is_this_controller);
     match desired {
         Some(_) if last_requested != desired || owns_replicas => desired,
-        None if owns_replicas && meta.replica_managers.iter().all(is_this_controller) => {
+        None if owns_replicas && observed.replica_managers().all(is_this_controller) => {
             observed.spec.replicas
         }
         _ => None,

@@ -2,14 +2,14 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Namespace, Service};
 use torii_resource::tags::SERVICE;
 
 use super::deployment::DeploymentInput;
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::{ObservedDeployment, ObservedService};
 use super::service::build_service;
-use super::spec::{GatewayInstance, InstanceStatus, NamespaceMeta};
+use super::spec::{GatewayInstance, InstanceStatus};
 use super::status::build_status;
 use super::token::TokenAnnotation;
 use crate::control_plane::ProxyKeys;
@@ -72,7 +72,7 @@ pub(crate) struct DesiredInstance {
 /// If no MeshGateway matches, the existing objects are kept, so that a briefly missing gateway does
 /// not release a public address.
 pub(crate) fn desired_state(
-    (instance, namespace): (&GatewayInstance, Option<&NamespaceMeta>),
+    (instance, namespace): (&GatewayInstance, Option<&Namespace>),
     gateways: &[GatewayPorts],
     settings: &GatewaySettings,
     observed: &ObservedInstance,

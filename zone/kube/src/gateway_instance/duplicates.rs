@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cache::NamespacedName;
+use crate::cluster::NamespacedName;
 
 /// Index of instances by the gateway in their status.
 #[derive(Default)]

@@ -1,36 +1,19 @@
 //! Trimmed Service and Deployment types. The cache can hold thousands of objects, so it keeps only
 //! the fields that the controller reads.
 
-use std::collections::BTreeMap;
-
-use k8s_openapi::api::apps::v1::DeploymentStatus;
-use k8s_openapi::api::core::v1::ServiceStatus;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use serde::de::IgnoredAny;
+use k8s_openapi::api::apps::v1::{Deployment, DeploymentStatus};
+use k8s_openapi::api::core::v1::{Service, ServiceStatus};
+use kube::core::ObjectMeta;
+use kube::{Resource, ResourceExt as _};
 use serde::{Deserialize, Deserializer};
 
-/// Identity, owners and Torii annotations of an object.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct ObservedMeta {
-    pub(crate) name: String,
-    pub(crate) namespace: String,
-    pub(crate) resource_version: String,
-    pub(crate) generation: u64,
-    pub(crate) owner_references: Vec<OwnerReference>,
-    /// Only the `torii.io/` annotations.
-    #[serde(deserialize_with = "torii_annotations")]
-    pub(crate) annotations: BTreeMap<String, String>,
-    /// Field managers that own `spec.replicas`.
-    #[serde(rename = "managedFields", deserialize_with = "replica_managers")]
-    pub(crate) replica_managers: Vec<String>,
-}
-
 /// Observed Service of an instance.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
+#[resource(inherit = Service)]
 #[serde(default)]
 pub(crate) struct ObservedService {
-    pub(crate) metadata: ObservedMeta,
+    #[serde(deserialize_with = "observed_metadata")]
+    pub(crate) metadata: ObjectMeta,
     pub(crate) spec: ObservedClusterIps,
     pub(crate) status: ServiceStatus,
 }
@@ -46,10 +29,12 @@ pub(crate) struct ObservedClusterIps {
 }
 
 /// Observed Deployment of an instance.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
+#[resource(inherit = Deployment)]
 #[serde(default)]
 pub(crate) struct ObservedDeployment {
-    pub(crate) metadata: ObservedMeta,
+    #[serde(deserialize_with = "observed_metadata")]
+    pub(crate) metadata: ObjectMeta,
     pub(crate) spec: ObservedScale,
     pub(crate) status: DeploymentStatus,
 }
@@ -61,51 +46,28 @@ pub(crate) struct ObservedScale {
     pub(crate) replicas: Option<i32>,
 }
 
-fn torii_annotations<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<BTreeMap<String, String>, D::Error> {
-    let mut annotations = BTreeMap::deserialize(deserializer)?;
-    annotations.retain(|key: &String, _| key.starts_with("torii.io/"));
-    Ok(annotations)
+impl ObservedDeployment {
+    /// Returns the field managers that own `spec.replicas`.
+    pub(super) fn replica_managers(&self) -> impl Iterator<Item = &str> {
+        let entries = self.managed_fields().iter();
+        entries.filter_map(|entry| entry.manager.as_deref())
+    }
 }
 
-/// Extracts the managers of `spec.replicas` from `managedFields`, which is larger than the rest of
-/// the object.
-fn replica_managers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct ManagedFieldsEntry {
-        manager: String,
-        #[serde(rename = "fieldsV1")]
-        fields: Fields,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Fields {
-        #[serde(rename = "f:spec")]
-        spec: Spec,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Spec {
-        #[serde(rename = "f:replicas")]
-        replicas: Option<IgnoredAny>,
-    }
-    let entries = Vec::<ManagedFieldsEntry>::deserialize(deserializer)?.into_iter();
-    let scalers = entries.filter(|entry| entry.fields.spec.replicas.is_some());
-    Ok(scalers.map(|entry| entry.manager).collect())
-}
-
-/// Deserializes metadata without `managedFields` and without the annotations that `kubectl apply`
-/// adds.
-pub(super) fn trimmed_metadata<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<ObjectMeta, D::Error> {
+/// Deserializes metadata without labels and with only the `torii.io/` annotations. Of
+/// `managedFields`, which is larger than the rest of the object, only the names of the managers of
+/// `spec.replicas` remain.
+fn observed_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
     let mut meta = ObjectMeta::deserialize(deserializer)?;
-    meta.managed_fields = None;
-    if let Some(annotations) = &mut meta.annotations {
-        annotations.retain(|key, _| !key.starts_with("kubectl.kubernetes.io/"));
-    }
+    meta.labels = None;
+    let annotations = meta.annotations.get_or_insert_default();
+    annotations.retain(|key, _| key.starts_with("torii.io/"));
+    let entries = meta.managed_fields.get_or_insert_default();
+    entries.retain_mut(|entry| {
+        let fields = entry.fields_v1.take();
+        fields.is_some_and(|fields| !fields.0["f:spec"]["f:replicas"].is_null())
+    });
+    entries.shrink_to_fit();
     Ok(meta)
 }
 
@@ -132,10 +94,10 @@ mod tests {
             "status": { "replicas": 4 },
         });
         let observed: ObservedDeployment = serde_json::from_value(object).unwrap();
-        let meta = &observed.metadata;
-        assert_eq!(meta.replica_managers, ["kube-controller-manager"]);
-        assert_eq!(meta.annotations.len(), 1);
-        assert_eq!((meta.generation, observed.spec.replicas), (7, Some(4)));
+        assert!(observed.replica_managers().eq(["kube-controller-manager"]));
+        assert_eq!(observed.annotations().len(), 1);
+        assert_eq!(observed.metadata.generation, Some(7));
+        assert_eq!(observed.spec.replicas, Some(4));
         assert_eq!(observed.status.replicas, Some(4));
     }
 }

@@ -3,32 +3,37 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::core::{ObjectMeta, Selector};
+use kube::{Api, Client, Resource};
 use serde::Deserialize;
 
 use super::deployment::selector;
 use super::observed::ObservedDeployment;
 use super::spec::GatewayInstance;
 use super::status::condition;
-use crate::api::{ClusterApi, Collection, WatchTarget, list};
 
 /// Seconds that a Deployment can be unavailable before its pods are inspected.
 const STARTUP_GRACE_SECS: i64 = 10;
 
 /// The pod fields needed for diagnosis.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, Resource)]
+#[resource(inherit = Pod)]
 #[serde(default)]
 struct PodWithStatus {
+    #[serde(skip)]
+    metadata: ObjectMeta,
     status: PodState,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct PodState {
     conditions: Vec<PodCondition>,
     container_statuses: Vec<ContainerState>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct PodCondition {
     r#type: String,
@@ -36,19 +41,19 @@ struct PodCondition {
     message: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct ContainerState {
     state: WaitingState,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct WaitingState {
     waiting: Option<Waiting>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct Waiting {
     reason: String,
@@ -71,17 +76,10 @@ pub(super) fn is_stuck(deployment: &ObservedDeployment, now: Timestamp) -> bool 
 }
 
 /// Lists the instance's pods and returns the first failure that they report, if any.
-pub(super) async fn diagnose(api: &ClusterApi, instance: &GatewayInstance) -> Option<String> {
-    let labels = selector(instance).into_iter();
-    let labels: Vec<String> = labels
-        .map(|(key, value)| format!("{key}={value}"))
-        .collect();
-    let pods = WatchTarget {
-        labels: labels.join(","),
-        ..WatchTarget::all(Collection::builtin::<Pod>(Some(instance.namespace())))
-    };
-    let (pods, _) = list::<PodWithStatus>(api, &pods).await.ok()?;
-    first_failure(&pods)
+pub(super) async fn diagnose(client: &Client, instance: &GatewayInstance) -> Option<String> {
+    let pods = Api::<PodWithStatus>::namespaced(client.clone(), instance.namespace());
+    let params = ListParams::default().labels_from(&Selector::from_iter(selector(instance)));
+    first_failure(&pods.list(&params).await.ok()?.items)
 }
 
 /// Returns the message of the first pod that is unschedulable or has a container that does not

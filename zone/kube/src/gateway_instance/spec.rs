@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{LoadBalancerStatus, ResourceRequirements};
+use k8s_openapi::api::core::v1::{LoadBalancerStatus, Namespace, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference};
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -14,7 +14,6 @@ use serde_json::Value;
 use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 
-use super::observed::trimmed_metadata;
 use crate::crds::{GROUP, VERSION, schema};
 use crate::proxy::ProxyAnnotations;
 
@@ -235,14 +234,6 @@ impl Serialize for InstanceStatus {
     }
 }
 
-/// Metadata of a Namespace. Its labels and annotations provide defaults for the objects in it.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-#[serde(default)]
-pub(crate) struct NamespaceMeta {
-    #[serde(deserialize_with = "trimmed_metadata")]
-    pub(crate) metadata: ObjectMeta,
-}
-
 impl GatewayInstance {
     /// Kubernetes kind name.
     pub(crate) const KIND: &'static str = "MeshGatewayInstance";
@@ -281,7 +272,7 @@ impl GatewayInstance {
 
     /// Returns the mesh set on the instance, or else on its namespace, or else `default`
     /// (kubernetes §1.4).
-    pub(crate) fn mesh<'a>(&'a self, namespace: Option<&'a NamespaceMeta>) -> &'a str {
+    pub(crate) fn mesh<'a>(&'a self, namespace: Option<&'a Namespace>) -> &'a str {
         let meta = &self.metadata;
         let namespace = namespace.map(|namespace| &namespace.metadata);
         resolve_mesh((meta.labels.as_ref(), meta.annotations.as_ref()), namespace)

@@ -3,12 +3,13 @@
 mod status;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Namespace;
 use serde_json::{Value, json};
 
 use super::desired::{DesiredInstance, GatewaySettings, ObservedInstance, desired_state};
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::ObservedService;
-use super::spec::{GatewayInstance, InstanceStatus, NamespaceMeta};
+use super::spec::{GatewayInstance, InstanceStatus};
 use crate::control_plane::ProxyKeys;
 
 fn now() -> Timestamp {
@@ -308,7 +309,7 @@ fn unparsable_spec_is_reported_in_status() {
 
 #[test]
 fn mesh_comes_from_label_then_annotation_then_namespace() {
-    let namespace = |labels: Value, annotations: Value| -> NamespaceMeta {
+    let namespace = |labels: Value, annotations: Value| -> Namespace {
         serde_json::from_value(
             json!({ "metadata": { "labels": labels, "annotations": annotations } }),
         )
@@ -432,7 +433,8 @@ fn replicas_owned_by_autoscaler_are_not_overwritten() {
 
 fn scale_deployment(observed: &mut ObservedInstance, manager: &str, replicas: i32) {
     let deployment = observed.deployment.as_mut().unwrap();
-    deployment.metadata.replica_managers = vec![manager.to_owned()];
+    deployment.metadata.managed_fields =
+        serde_json::from_value(replicas_owned_by(manager)).unwrap();
     deployment.spec.replicas = Some(replicas);
 }
 
@@ -492,7 +494,7 @@ fn instance_owns_only_objects_that_it_controls() {
         change(&mut owner);
         let service: ObservedService =
             serde_json::from_value(json!({ "metadata": { "ownerReferences": [owner] } })).unwrap();
-        default_instance().owns(&service.metadata.owner_references)
+        default_instance().owns(kube::ResourceExt::owner_references(&service))
     };
     assert!(owner(|_| {}));
     assert!(

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::ResourceExt as _;
 
 use super::deployment::managed_by_labels;
 use super::desired::ObservedInstance;
@@ -49,7 +50,7 @@ impl TokenAnnotation {
     ) -> (Self, bool) {
         let deployment = observed.deployment.as_ref();
         let annotation =
-            deployment.and_then(|deployment| deployment.metadata.annotations.get(TOKEN_ANNOTATION));
+            deployment.and_then(|deployment| deployment.annotations().get(TOKEN_ANNOTATION));
         let current = annotation.and_then(|annotation| Self::parse(annotation));
         let reusable = current.filter(|current| {
             (

@@ -4,39 +4,46 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::{Namespace, Pod, Service};
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
+use k8s_openapi::api::core::v1::Service;
+use kube::api::Patch;
+use kube::core::{ObjectMeta, PartialObjectMetaExt as _};
+use kube::{Api, Client, Resource as _};
+use serde_json::Value;
 use tokio::time::Instant;
 use torii_api_types::watch::WatchEvent;
 use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::{Kind as _, ResourceKey};
+use torii_runtime::Readiness;
 
-use super::cache::{AffectedObjects, CacheEvent, NamespacedName, PodCache};
+use super::cache::{AffectedObjects, CacheEvent, PodCache};
 use super::dataplane::PodRole;
 use super::gc::resource_key;
 use super::observed::SlimPod;
 use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
 use super::token_issuer::PodTokenIssuer;
-use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
+use crate::cluster::{
+    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespaceCache, NamespacedName, patch_params,
+    watch, watch_config,
+};
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
-use crate::events::{EventRecorder, InvolvedObject};
+use crate::events::EventRecorder;
 use crate::resource_sync::{ClusterOrigin, SyncState};
-use crate::work_queue::WorkQueue;
+use crate::telemetry;
 
-/// Maximum number of concurrent Kubernetes writes, and of writes per round.
-pub(super) const MAX_CONCURRENT_WRITES: usize = 8;
-pub(super) const MAX_WRITES_PER_ROUND: usize = 64;
+/// Name of this controller in logs and metrics.
+pub(crate) const CONTROLLER: &str = "pods";
 /// Interval for checking which tokens need renewal.
 const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Clients and settings of the pod controller.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct PodContext {
     /// Kubernetes API client.
-    pub(crate) api: ClusterApi,
+    pub(crate) client: Client,
+    /// Readiness of the process, which waits for the initial lists.
+    pub(crate) readiness: Readiness,
+    /// Namespaces of the cluster.
+    pub(crate) namespaces: NamespaceCache,
     /// Zone control plane that the sidecars connect to.
     pub(crate) zone: ControlPlaneClient,
     /// PEM-encoded CA certificate of the zone.
@@ -48,94 +55,66 @@ pub(crate) struct PodContext {
 }
 
 enum ControllerEvent {
-    Cluster(Box<CacheEvent>),
+    Cluster(CacheEvent),
     ControlPlane(WatchEvent),
     Keys(ProxyKeys),
 }
 
-/// Keeps the zone's Dataplanes in sync with the pods. Returns only if a watch task fails.
-pub(crate) async fn run(context: PodContext) {
-    let (tx, mut rx) = mpsc::channel(256);
-    let mut sources = JoinSet::new();
-    let api = &context.api;
-    sources.spawn(watch_source(
-        api,
-        Collection::builtin::<Pod>(None),
-        &tx,
-        CacheEvent::Pod,
-    ));
-    sources.spawn(watch_source(
-        api,
-        Collection::builtin::<Service>(None),
-        &tx,
-        CacheEvent::Service,
-    ));
-    sources.spawn(watch_source(
-        api,
-        Collection::builtin::<Namespace>(None),
-        &tx,
-        CacheEvent::Namespace,
-    ));
-    let keys_tx = tx.clone();
-    sources.spawn(context.zone.clone().watch_keys(move |keys| {
-        let keys_tx = keys_tx.clone();
-        async move { keys_tx.send(ControllerEvent::Keys(keys)).await.is_ok() }
-    }));
+/// Queue of events, and of Services that need `service-upstream` annotations.
+type PodQueue = BatchQueue<ControllerEvent, NamespacedName>;
+
+/// Starts the watches and returns the loop that keeps the zone's Dataplanes in sync with the pods.
+/// The loop ends only if a watch task fails.
+pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
+    let (client, readiness) = (&context.client, &context.readiness);
+    let mut queue = PodQueue::new(CONTROLLER);
+    let pods = watch(Api::all(client.clone()), watch_config(), readiness);
+    let services = watch(Api::all(client.clone()), watch_config(), readiness);
+    for events in [
+        pods.map(Box::new).map(CacheEvent::Pod).boxed(),
+        services.map(Box::new).map(CacheEvent::Service).boxed(),
+        (context.namespaces.changes().map(CacheEvent::Namespace)).boxed(),
+    ] {
+        queue.add_stream(events.map(ControllerEvent::Cluster));
+    }
+    let sink = queue.sink(ControllerEvent::Keys);
+    queue.spawn(context.zone.clone().watch_keys(sink));
     // Watch Meshes too, so that pods waiting for their mesh are retried.
     const KINDS: &[&str] = &[Dataplane::DESCRIPTOR.name, Mesh::DESCRIPTOR.name];
-    sources.spawn(context.zone.clone().watch(KINDS, move |changes| {
-        let tx = tx.clone();
-        async move {
-            tx.send(ControllerEvent::ControlPlane(changes))
-                .await
-                .is_ok()
-        }
-    }));
+    let sink = queue.sink(ControllerEvent::ControlPlane);
+    queue.spawn(context.zone.clone().watch(KINDS, sink));
+    run(context, queue)
+}
+
+async fn run(context: PodContext, mut queue: PodQueue) {
+    context.namespaces.synced().await;
     let mut controller = PodController::new(&context);
-    let mut token_check = tokio::time::interval(TOKEN_CHECK_INTERVAL);
+    let mut token_check_at = Instant::now() + TOKEN_CHECK_INTERVAL;
     loop {
-        let next = controller.next_deadline();
-        tokio::select! {
-            event = rx.recv() => {
-                let Some(event) = event else { return };
-                controller.handle_event(event);
-                // Drain queued events so that they are written in one batch.
-                while let Ok(event) = rx.try_recv() {
-                    controller.handle_event(event);
-                }
-            }
-            // Watch tasks only exit because of a bug. Return so that the supervisor restarts the
-            // controller.
-            _ = sources.join_next() => return,
-            () = sleep_until(next) => {}
-            _ = token_check.tick() => controller.tokens.enqueue(controller.cache.pod_ids().cloned()),
+        let deadline = controller.next_deadline().unwrap_or(token_check_at);
+        let Some(batch) = queue.next(Some(deadline.min(token_check_at))).await else {
+            return;
+        };
+        let started = Instant::now();
+        if token_check_at <= started {
+            token_check_at = started + TOKEN_CHECK_INTERVAL;
+            controller.tokens.enqueue(controller.cache.pod_ids());
         }
-        controller.reconcile(&context).await;
-    }
-}
-
-async fn sleep_until(next: Option<Instant>) {
-    match next {
-        Some(next) => tokio::time::sleep_until(next).await,
-        None => std::future::pending().await,
-    }
-}
-
-fn watch_source<K: DeserializeOwned + Send + 'static>(
-    api: &ClusterApi,
-    collection: Collection,
-    tx: &mpsc::Sender<ControllerEvent>,
-    to_event: fn(WatcherEvent<K>) -> CacheEvent,
-) -> impl Future<Output = ()> + Send + use<K> {
-    let tx = tx.clone();
-    watch_objects(api.clone(), WatchTarget::all(collection), move |change| {
-        let tx = tx.clone();
-        async move {
-            tx.send(ControllerEvent::Cluster(Box::new(to_event(change))))
-                .await
-                .is_ok()
+        for event in batch.events {
+            controller.handle_event(event, &mut queue);
         }
-    })
+        let succeeded = controller.reconcile(&context).await;
+        let failed = annotate_services(&context.client, &controller.cache, batch.writes).await;
+        telemetry::record_reconcile(
+            CONTROLLER,
+            succeeded && failed.is_empty(),
+            started.elapsed(),
+        );
+        for (id, error) in failed {
+            tracing::warn!(%error, service = id.1, "failed to add service-upstream annotations to Service; retrying");
+            queue.retry_write(id, &error);
+        }
+    }
 }
 
 /// Cached pods and the sync state of their Dataplanes.
@@ -148,8 +127,6 @@ struct PodController {
     startup_gc_done: bool,
     /// Last reported problem of each pod.
     problems: BTreeMap<NamespacedName, String>,
-    /// Services that may need `service-upstream` annotations.
-    service_queue: WorkQueue<NamespacedName>,
     tokens: PodTokenIssuer,
     events: EventRecorder,
 }
@@ -164,26 +141,23 @@ impl PodController {
             cluster: context.origin.pod_label_value(),
         };
         Self {
-            cache: PodCache::new(&context.origin.namespace),
+            cache: PodCache::new(&context.origin.namespace, context.namespaces.clone()),
             sync: SyncState::new(origin),
             synced: false,
             startup_gc_done: false,
             problems: BTreeMap::new(),
-            service_queue: WorkQueue::default(),
             tokens: PodTokenIssuer::default(),
             events: context.events.clone(),
         }
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        let annotations =
-            (self.service_queue.next_deadline(Instant::now())).filter(|_| self.synced);
         let tokens = self.tokens.next_deadline().filter(|_| self.synced);
         let writes = self.sync.next_deadline().filter(|_| self.synced);
-        annotations.into_iter().chain(tokens).chain(writes).min()
+        tokens.into_iter().chain(writes).min()
     }
 
-    fn handle_event(&mut self, event: ControllerEvent) {
+    fn handle_event(&mut self, event: ControllerEvent, queue: &mut PodQueue) {
         let AffectedObjects {
             pods,
             services,
@@ -197,37 +171,37 @@ impl PodController {
                 return self.sync.on_control_plane_changes(&changes);
             }
             ControllerEvent::Keys(keys) => {
-                return self.tokens.update_keys(keys, self.cache.pod_ids().cloned());
+                return self.tokens.update_keys(keys, self.cache.pod_ids());
             }
-            ControllerEvent::Cluster(cache_event) => self.cache.update(*cache_event),
+            ControllerEvent::Cluster(cache_event) => self.cache.update(cache_event),
         };
         for (key, kind) in orphaned {
             self.sync.schedule_delete(kind, key);
         }
-        self.service_queue.extend(services);
+        for id in services {
+            if !self.cache.missing_annotations(&id).is_empty() {
+                queue.schedule_write(id);
+            }
+        }
         self.tokens.enqueue(pods.iter().cloned());
         if !self.cache.has_synced() {
             return;
         }
-        if self.synced {
-            for id in pods {
-                let change = match self.evaluate(&id) {
-                    DataplaneAction::Apply(object) => WatcherEvent::Applied(object),
-                    DataplaneAction::Keep => continue,
-                    DataplaneAction::Delete => WatcherEvent::Deleted(object_stub(&id)),
-                };
-                self.sync.on_object_event(&Dataplane::DESCRIPTOR, change);
+        let pods = if self.synced {
+            pods
+        } else {
+            self.cache.pod_ids()
+        };
+        let kind = &Dataplane::DESCRIPTOR;
+        for id in pods {
+            match self.evaluate(&id) {
+                DataplaneAction::Apply(object) => self.sync.upsert(kind, object),
+                DataplaneAction::Keep => {}
+                DataplaneAction::Delete => self.sync.remove(&(kind.name, id.0, id.1)),
             }
-            return;
         }
         self.synced = true;
-        let all: Vec<NamespacedName> = self.cache.pod_ids().cloned().collect();
-        let objects = all.iter().filter_map(|id| match self.evaluate(id) {
-            DataplaneAction::Apply(object) => Some(object),
-            DataplaneAction::Keep | DataplaneAction::Delete => None,
-        });
-        let objects = WatcherEvent::Listed(objects.collect());
-        self.sync.on_object_event(&Dataplane::DESCRIPTOR, objects);
+        self.sync.mark_listed(kind);
     }
 
     /// Decides what to do with a pod's Dataplane, and records an Event for each new problem.
@@ -258,7 +232,7 @@ impl PodController {
             }
             Some(problem) => {
                 if self.problems.get(id) != Some(&problem) {
-                    let object = involved_object(pod);
+                    let object = pod.object_ref(&());
                     (self.events).record(&object, true, "FailedToGenerateKumaDataplane", &problem);
                     self.problems.insert(id.clone(), problem);
                 }
@@ -267,9 +241,10 @@ impl PodController {
         action
     }
 
-    async fn reconcile(&mut self, context: &PodContext) {
+    /// Writes the tokens and Dataplanes that are due. Returns `false` if any write failed.
+    async fn reconcile(&mut self, context: &PodContext) -> bool {
         if !self.synced {
-            return;
+            return true;
         }
         let problems = &self.problems;
         let retain = |key: &ResourceKey| {
@@ -282,15 +257,15 @@ impl PodController {
         self.startup_gc_done =
             self.startup_gc_done || self.gc_self_registered(context).await.is_some();
         // Issue tokens first, because pods cannot start without them.
-        self.tokens.issue_pending(&self.cache, context).await;
+        let issued = self.tokens.issue_pending(&self.cache, context).await;
         self.sync.delete_pending(&context.zone).await;
         self.sync.write_due(&context.zone).await;
         for outcome in self.sync.take_results() {
             let id = (outcome.namespace, outcome.name);
-            let Some((pod, _)) = self.cache.role(&id) else {
+            let Some(pod) = self.cache.pod(&id) else {
                 continue;
             };
-            let object = involved_object(pod);
+            let object = pod.object_ref(&());
             if let Some(reason) = outcome.rejection {
                 (self.events).record(&object, true, "FailedToGenerateKumaDataplane", &reason);
             } else if outcome.is_new {
@@ -298,7 +273,7 @@ impl PodController {
                 (self.events).record(&object, false, "CreatedKumaDataplane", message);
             }
         }
-        self.annotate_services(&context.api).await;
+        !self.sync.take_write_failure() && issued
     }
 
     /// Schedules the deletion of self-registered gateways, zone ingresses and zone egresses whose
@@ -316,8 +291,8 @@ impl PodController {
                     continue;
                 }
                 // The pod may be newer than the cache.
-                let collection = Collection::builtin::<Pod>(Some(&id.0));
-                let pod: Option<SlimPod> = context.api.get(&collection, &id.1).await.ok()?;
+                let pods = Api::<SlimPod>::namespaced(context.client.clone(), &id.0);
+                let pod = pods.get_opt(&id.1).await.ok()?;
                 if pod.is_none_or(|pod| pod.has_terminated()) {
                     self.sync
                         .schedule_delete(kind, resource_key(kind, &resource));
@@ -326,34 +301,35 @@ impl PodController {
         }
         Some(())
     }
+}
 
-    /// Annotates Services in the mesh so that ingress controllers send to the Service IP.
-    async fn annotate_services(&mut self, api: &ClusterApi) {
-        let mut patches = Vec::new();
-        while patches.len() < MAX_WRITES_PER_ROUND
-            && let Some(id) = self.service_queue.pop(Instant::now())
-        {
-            let missing = self.cache.missing_annotations(&id);
-            if !missing.is_empty() {
-                patches.push((id, missing));
-            }
+/// Annotates Services in the mesh so that ingress controllers send to the Service IP. Returns the
+/// writes that failed.
+async fn annotate_services(
+    client: &Client,
+    cache: &PodCache,
+    services: Vec<NamespacedName>,
+) -> Vec<(NamespacedName, ApiError)> {
+    let mut requests = Vec::new();
+    for id in services {
+        let missing = cache.missing_annotations(&id);
+        if missing.is_empty() {
+            continue;
         }
-        let requests = patches.into_iter().map(|(id, missing)| async move {
-            let collection = Collection::builtin::<Service>(Some(&id.0));
-            let result = api.annotate(&collection, &id.1, &missing).await;
-            (id, result)
+        let api = Api::<Service>::namespaced(client.clone(), &id.0);
+        let metadata = ObjectMeta {
+            annotations: Some(missing),
+            ..ObjectMeta::default()
+        };
+        requests.push(async move {
+            let patch = Patch::Merge(metadata.into_request_partial::<Service>());
+            let patched = api.patch_metadata(&id.1, &patch_params(), &patch).await;
+            let error = ApiError::from(patched.err()?);
+            (!error.is_not_found()).then_some((id, error))
         });
-        let mut results = futures::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_WRITES);
-        while let Some((id, result)) = results.next().await {
-            match result {
-                Err(error) if !error.is_not_found() => {
-                    tracing::warn!(%error, service = id.1, "failed to add service-upstream annotations to Service; retrying");
-                    self.service_queue.requeue(id, &error, Instant::now());
-                }
-                _ => {}
-            }
-        }
     }
+    let results = futures::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_WRITES);
+    results.filter_map(std::future::ready).collect().await
 }
 
 /// What to do with a pod's Dataplane.
@@ -364,18 +340,4 @@ enum DataplaneAction {
     Keep,
     /// Delete the Dataplane.
     Delete,
-}
-
-fn object_stub((namespace, name): &NamespacedName) -> Value {
-    json!({ "metadata": { "name": name, "namespace": namespace } })
-}
-
-pub(super) fn involved_object(pod: &SlimPod) -> InvolvedObject {
-    InvolvedObject {
-        api_version: "v1".to_owned(),
-        kind: "Pod".to_owned(),
-        namespace: pod.metadata.namespace.clone(),
-        name: pod.metadata.name.clone(),
-        uid: pod.metadata.uid.clone(),
-    }
 }

@@ -1,5 +1,7 @@
 //! Converts a pod to a Dataplane (kubernetes §2.1).
 
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use torii_resource::tags::{PROTOCOL, SERVICE};
@@ -7,7 +9,7 @@ use torii_resource::{Descriptor, Kind as _};
 
 use super::inbound::{PodInbound, build_inbounds};
 use super::observed::{SlimPod, SlimService, StringMap, parse_bool};
-use crate::gateway_instance::{NamespaceMeta, resolve_mesh};
+use crate::gateway_instance::resolve_mesh;
 
 const GATEWAY: &str = "kuma.io/gateway";
 
@@ -26,7 +28,7 @@ pub(super) enum PodRole {
 impl SlimPod {
     /// Returns `true` if the pod may run a proxy. Most pods do not, and are not cached.
     pub(super) fn may_have_proxy(&self) -> bool {
-        let annotations = &self.metadata.annotations;
+        let annotations = self.annotations();
         annotations.contains_key("kuma.io/sidecar-injected")
             || annotations
                 .get(GATEWAY)
@@ -39,7 +41,7 @@ impl SlimPod {
     pub(super) fn zone_proxy_kind(&self) -> Option<&'static Descriptor> {
         let is_enabled = |name: &str| {
             let key = format!("kuma.io/{name}");
-            matches!(parse_bool(&key, &self.metadata.annotations), Ok(Some(true)))
+            matches!(parse_bool(&key, self.annotations()), Ok(Some(true)))
         };
         if is_enabled("ingress") {
             return Some(&ZoneIngress::DESCRIPTOR);
@@ -57,17 +59,17 @@ impl SlimPod {
     }
 
     /// Returns the pod's mesh (kubernetes §2.2).
-    pub(super) fn mesh<'a>(&'a self, namespace: Option<&'a NamespaceMeta>) -> &'a str {
+    pub(super) fn mesh<'a>(&'a self, namespace: Option<&'a Namespace>) -> &'a str {
         let meta = &self.metadata;
         let namespace = namespace.map(|namespace| &namespace.metadata);
-        resolve_mesh((Some(&meta.labels), Some(&meta.annotations)), namespace)
+        resolve_mesh((meta.labels.as_ref(), meta.annotations.as_ref()), namespace)
     }
 }
 
 /// Converts a pod. `services` are the Services in its namespace, sorted by name.
 pub(super) fn convert_pod<'a>(
     pod: &SlimPod,
-    namespace: Option<&NamespaceMeta>,
+    namespace: Option<&Namespace>,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> PodRole {
     if pod.is_not_running() {
@@ -91,7 +93,7 @@ fn dataplane_spec<'a>(
     pod: &SlimPod,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<Option<(Value, Option<String>)>, String> {
-    let annotations = &pod.metadata.annotations;
+    let annotations = pod.annotations();
     let gateway = annotations.get(GATEWAY).map(String::as_str);
     if gateway == Some("builtin") {
         if pod.self_registers() {
@@ -139,10 +141,10 @@ fn builtin_gateway_spec(pod: &SlimPod) -> Result<Value, String> {
             "{TAGS} must be a JSON object with string values, e.g. {{\"kuma.io/service\":\"edge\"}}"
         )
     };
-    let tags = pod.metadata.annotations.get(TAGS);
+    let tags = pod.annotations().get(TAGS);
     let tags = tags.ok_or_else(|| format!("a builtin gateway requires tags: {}", format_hint()))?;
     let tags: StringMap = serde_json::from_str(tags).map_err(|_| format_hint())?;
-    let namespace = &pod.metadata.namespace;
+    let namespace = pod.namespace_name();
     match tags.get(SERVICE) {
         Some(service) if !belongs_to_namespace(service, namespace) => Err(format!(
             "{TAGS}: {SERVICE} {service:?} is not allowed, because the pod would receive the traffic and certificates of that service. \

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, Client};
 use serde_json::Value;
 use torii_resource::{Descriptor, ResourceKey};
 
-use super::cache::NamespacedName;
 use super::observed::SlimPod;
 use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
-use crate::api::{ClusterApi, Collection, WatchTarget, list};
+use crate::cluster::{NamespacedName, list_all, namespaced_name};
 use crate::control_plane::ControlPlaneClient;
 
 /// Deletes the Dataplanes, ZoneIngresses and ZoneEgresses of this cluster's pods that no longer
@@ -19,7 +18,7 @@ use crate::control_plane::ControlPlaneClient;
 /// # Errors
 /// Returns a message if a request to the zone or the API server fails.
 pub(crate) async fn delete_orphans(
-    api: &ClusterApi,
+    client: &Client,
     zone: &ControlPlaneClient,
     origin: &PodOrigin,
 ) -> Result<(), String> {
@@ -29,9 +28,8 @@ pub(crate) async fn delete_orphans(
         resources_by_kind.push((kind, resources.map_err(|error| error.to_string())?.0));
     }
     // List pods after the resources, so that a resource without a pod is certainly orphaned.
-    let pods = WatchTarget::all(Collection::builtin::<Pod>(None));
-    let pods = list(api, &pods).await;
-    let (pods, _) = pods.map_err(|error| error.to_string())?;
+    let pods = list_all(Api::all(client.clone())).await;
+    let pods = pods.map_err(|error| error.to_string())?;
     for (kind, resources) in resources_by_kind {
         for key in find_orphans(kind, &resources, &pods, origin) {
             let deleted = zone.delete(kind, &key).await;
@@ -50,9 +48,7 @@ fn find_orphans(
     origin: &PodOrigin,
 ) -> Vec<ResourceKey> {
     let present = pods.iter().filter(|pod| !pod.has_terminated());
-    let present: BTreeSet<NamespacedName> = present
-        .map(|pod| (pod.metadata.namespace.clone(), pod.metadata.name.clone()))
-        .collect();
+    let present: BTreeSet<NamespacedName> = present.map(namespaced_name).collect();
     let orphaned = resources.iter().filter(|resource| {
         let pod = origin.registered_by(kind, resource);
         let pod = pod.or_else(|| origin.created_for(kind, resource));

@@ -1,6 +1,7 @@
 //! Derives a pod's Dataplane inbounds from the Services that select it (kubernetes §2.4).
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use torii_resource::kinds::Dataplane;
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
@@ -46,14 +47,14 @@ pub(super) fn build_inbounds<'a>(
     let (mut inbounds, mut matching, mut protocol_warning) = (Vec::new(), Vec::new(), None);
     for service in services {
         if service.is_external_name()
-            || !service.selects(&pod.metadata.labels)
+            || !service.selects(pod.labels())
             || service
                 .is_ignored()
-                .map_err(|reason| format!("Service {}: {reason}", service.metadata.name))?
+                .map_err(|reason| format!("Service {}: {reason}", service.name_any()))?
         {
             continue;
         }
-        matching.push(service.metadata.name.as_str());
+        matching.push(service.name_any());
         let ports = service.spec.ports.iter();
         for port in ports.filter(|port| is_tcp(&port.protocol)) {
             if let Some((number, container)) = target_port(pod, port) {
@@ -79,14 +80,10 @@ pub(super) fn build_inbounds<'a>(
         )
     });
     let mut tags = pod_tags(pod);
-    let service = format!(
-        "{}_{}_svc",
-        workload_name(&pod.metadata),
-        pod.metadata.namespace
-    );
+    let service = format!("{}_{}_svc", workload_name(pod), pod.namespace_name());
     tags.insert(SERVICE.to_owned(), service);
     tags.insert(PROTOCOL.to_owned(), TCP.to_owned());
-    tags.insert(INSTANCE.to_owned(), pod.metadata.name.clone());
+    tags.insert(INSTANCE.to_owned(), pod.name_any());
     let serviceless = PodInbound {
         port: Dataplane::SERVICELESS_PORT,
         tags,
@@ -132,30 +129,30 @@ fn readiness(pod: &SlimPod, container: Option<&SlimContainer>) -> Option<bool> {
 /// Returns the tags from the pod's labels and namespace. Labels cannot set the reserved `kuma.io/`
 /// tags.
 fn pod_tags(pod: &SlimPod) -> Tags {
-    let labels = pod.metadata.labels.iter();
+    let labels = pod.labels().iter();
     let mut tags: Tags = labels
         .filter(|(key, value)| !value.is_empty() && !key.contains("kuma.io/"))
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect();
-    tags.insert(NAMESPACE.to_owned(), pod.metadata.namespace.clone());
+    tags.insert(NAMESPACE.to_owned(), pod.namespace_name().to_owned());
     tags
 }
 
 fn inbound_tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String)) -> Tags {
-    let name = &service.metadata.name;
+    let name = &service.name_any();
     let mut tags = pod_tags(pod);
     let service_tags = [
         ("k8s.kuma.io/service-name", name.clone()),
         ("k8s.kuma.io/service-port", number.to_string()),
         (
             SERVICE,
-            format!("{name}_{}_svc_{number}", pod.metadata.namespace),
+            format!("{name}_{}_svc_{number}", pod.namespace_name()),
         ),
         (PROTOCOL, protocol),
     ];
     tags.extend(service_tags.map(|(key, value)| (key.to_owned(), value)));
     if service.is_headless() {
-        tags.insert(INSTANCE.to_owned(), pod.metadata.name.clone());
+        tags.insert(INSTANCE.to_owned(), pod.name_any());
     }
     tags
 }
@@ -175,13 +172,13 @@ fn resolve_protocol(service: &SlimService, port: &SlimServicePort) -> Result<Str
         return Ok(name);
     }
     let key = format!("{}.service.kuma.io/protocol", port.port);
-    let Some(annotated) = service.metadata.annotations.get(&key) else {
+    let Some(annotated) = service.annotations().get(&key) else {
         return Ok(TCP.to_owned());
     };
     supported(annotated).ok_or_else(|| {
         format!(
             "Service {}: invalid {key} value {annotated:?}, using {TCP} instead. Valid values: {}",
-            service.metadata.name,
+            service.name_any(),
             PROTOCOLS.join(", ")
         )
     })

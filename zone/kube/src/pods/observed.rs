@@ -3,7 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::core::ObjectMeta;
+use kube::{Resource, ResourceExt as _};
 use serde::{Deserialize, Deserializer};
 
 /// Labels or annotations.
@@ -12,35 +15,13 @@ pub(crate) type StringMap = BTreeMap<String, String>;
 /// Name of the sidecar container, as in Kuma.
 pub(crate) const SIDECAR: &str = "kuma-sidecar";
 
-/// Object metadata.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct SlimMeta {
-    pub(super) name: String,
-    pub(super) namespace: String,
-    pub(super) uid: String,
-    pub(super) labels: StringMap,
-    /// Only the Kuma, Torii and ingress controller annotations.
-    #[serde(deserialize_with = "relevant_annotations")]
-    pub(super) annotations: StringMap,
-    pub(super) creation_timestamp: Option<String>,
-    pub(super) deletion_timestamp: Option<String>,
-    pub(super) owner_references: Vec<SlimOwner>,
-}
-
-/// Owner reference of an object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(super) struct SlimOwner {
-    pub(super) kind: String,
-    pub(super) name: String,
-}
-
 /// A pod.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
+#[resource(inherit = Pod)]
 #[serde(default)]
 pub(super) struct SlimPod {
-    pub(super) metadata: SlimMeta,
+    #[serde(deserialize_with = "slim_metadata")]
+    pub(super) metadata: ObjectMeta,
     pub(super) spec: SlimPodSpec,
     pub(super) status: SlimPodStatus,
 }
@@ -112,10 +93,12 @@ pub(super) struct SlimContainerStatus {
 }
 
 /// A Service.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
+#[resource(inherit = Service)]
 #[serde(default)]
 pub(super) struct SlimService {
-    pub(super) metadata: SlimMeta,
+    #[serde(deserialize_with = "slim_metadata")]
+    pub(super) metadata: ObjectMeta,
     pub(super) spec: SlimServiceSpec,
 }
 
@@ -140,14 +123,17 @@ pub(super) struct SlimServicePort {
     pub(super) target_port: Option<IntOrString>,
 }
 
-fn relevant_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<StringMap, D::Error> {
-    let mut annotations = StringMap::deserialize(deserializer)?;
+/// Deserializes metadata without `managedFields`, and with only the Kuma, Torii and ingress
+/// controller annotations.
+fn slim_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+    let mut meta = ObjectMeta::deserialize(deserializer)?;
+    meta.managed_fields = None;
     let domains = ["kuma.io", "torii.io", "ingress.kubernetes.io"];
-    annotations.retain(|key, _| {
+    meta.annotations.get_or_insert_default().retain(|key, _| {
         let domain = key.split('/').next().unwrap_or_default();
         domains.iter().any(|suffix| domain.ends_with(suffix))
     });
-    Ok(annotations)
+    Ok(meta)
 }
 
 /// Parses a boolean label or annotation with the values that Kuma accepts. Any other value is an
@@ -169,6 +155,10 @@ pub(super) fn is_tcp(protocol: &str) -> bool {
 }
 
 impl SlimPod {
+    pub(super) fn namespace_name(&self) -> &str {
+        self.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
     /// Returns the regular containers and the native sidecars.
     pub(super) fn long_running_containers(&self) -> impl Iterator<Item = &SlimContainer> {
         let sidecars = self.spec.init_containers.iter();
@@ -240,7 +230,7 @@ impl SlimService {
     /// # Errors
     /// Fails if the annotation has an invalid value.
     pub(super) fn is_ignored(&self) -> Result<bool, String> {
-        let ignored = parse_bool("kuma.io/ignore", &self.metadata.annotations);
+        let ignored = parse_bool("kuma.io/ignore", self.annotations());
         Ok(ignored?.unwrap_or_default())
     }
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _};
 
-use super::cache::NamespacedName;
+use crate::cluster::NamespacedName;
 use crate::gateway_instance::gateway_origin;
 use crate::resource_sync::CLUSTER_LABEL;
 

@@ -1,8 +1,10 @@
 //! `service-upstream` annotations for ingress controllers (kubernetes §2.7). They make a controller
 //! send to the Service IP, and so through the mesh, instead of directly to pod IPs.
 
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt as _;
+
 use super::observed::{SlimService, StringMap, parse_bool};
-use crate::gateway_instance::NamespaceMeta;
 
 const SERVICE_UPSTREAM_ANNOTATIONS: [&str; 2] = [
     "ingress.kubernetes.io/service-upstream",
@@ -12,7 +14,7 @@ const SERVICE_UPSTREAM_ANNOTATIONS: [&str; 2] = [
 /// Returns the annotations that a Service is missing. Values that the user has set are kept.
 pub(super) fn missing_annotations(
     service: &SlimService,
-    namespace: Option<&NamespaceMeta>,
+    namespace: Option<&Namespace>,
 ) -> StringMap {
     let labels = namespace.and_then(|namespace| namespace.metadata.labels.as_ref());
     let in_mesh = labels.is_some_and(|labels| {
@@ -21,7 +23,7 @@ pub(super) fn missing_annotations(
             Ok(Some(true))
         )
     });
-    let annotations = &service.metadata.annotations;
+    let annotations = service.annotations();
     let is_gateway = annotations
         .get("kuma.io/gateway")
         .is_some_and(|kind| kind == "builtin");

@@ -1,3 +1,6 @@
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt as _;
+use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
 use torii_resource::format::{self, ReadOptions};
 use torii_resource::{Mode, admit};
@@ -6,8 +9,7 @@ use super::cache::{CacheEvent, PodCache};
 use super::dataplane::{PodRole, convert_pod};
 use super::observed::{SlimPod, SlimService};
 use super::service_upstream::missing_annotations;
-use crate::api::WatcherEvent;
-use crate::gateway_instance::NamespaceMeta;
+use crate::cluster::{Guarded, NamespaceCache};
 
 /// Builds a Deployment's pod with a web server, a metrics container and a native sidecar.
 fn pod(change: impl FnOnce(&mut Value)) -> SlimPod {
@@ -309,8 +311,7 @@ fn pod_problems_name_their_source() {
     let mut invalid = shop_service(json!([{ "port": 80, "targetPort": "http" }]));
     let key = "80.service.kuma.io/protocol".to_owned();
     invalid
-        .metadata
-        .annotations
+        .annotations_mut()
         .insert(key, "websocket".to_owned());
     let PodRole::Proxy(object, Some(warning)) = role_of(&pod(|_| {}), &[invalid]) else {
         panic!("expected a Dataplane with a warning about the protocol");
@@ -338,7 +339,7 @@ fn service_change_affects_pods_matching_old_or_new_selector() {
             pod["metadata"]["labels"]["app"] = app.into();
         })
     };
-    let mut cache = PodCache::default();
+    let mut cache = PodCache::new("system", NamespaceCache::new(futures::stream::empty()).0);
     let plain_pod = pod(|pod| pod["metadata"]["annotations"] = json!({}));
     let pods = vec![
         named("a", "shop"),
@@ -346,32 +347,34 @@ fn service_change_affects_pods_matching_old_or_new_selector() {
         named("c", "other"),
         plain_pod,
     ];
-    assert_eq!(
-        cache
-            .update(CacheEvent::Pod(WatcherEvent::Listed(pods)))
-            .pods
-            .len(),
-        3
-    );
-    cache.update(CacheEvent::Service(WatcherEvent::Listed(vec![
-        shop_service(json!([])),
-    ])));
+    for pod in pods {
+        cache.update(CacheEvent::Pod(Event::InitApply(Guarded(Ok(pod))).into()));
+    }
+    let listed = cache.update(CacheEvent::Pod(Event::InitDone.into()));
+    assert_eq!(listed.pods.len(), 3);
+    let applied = |mut service: SlimService, version: &str| {
+        service.metadata.resource_version = Some(version.to_owned());
+        CacheEvent::Service(Event::Apply(Guarded(Ok(service))).into())
+    };
+    cache.update(applied(shop_service(json!([])), "1"));
     let moved = service("shop", json!({ "selector": { "app": "cart" } }));
-    let affected = cache.update(CacheEvent::Service(WatcherEvent::Applied(moved.clone())));
+    let affected = cache.update(applied(moved.clone(), "2"));
     let names: Vec<_> = affected
         .pods
         .iter()
         .map(|(_, name)| name.as_str())
         .collect();
     assert_eq!(names, ["a", "b"]);
-    let again = cache.update(CacheEvent::Service(WatcherEvent::Applied(moved)));
+    let again = cache.update(applied(moved, "3"));
     assert!(again.pods.is_empty() && again.services.is_empty());
     // A pod that loses its annotations no longer has a proxy.
     let mut unannotated = named("a", "shop");
-    unannotated.metadata.annotations.clear();
+    unannotated.annotations_mut().clear();
     assert_eq!(
         cache
-            .update(CacheEvent::Pod(WatcherEvent::Applied(unannotated)))
+            .update(CacheEvent::Pod(
+                Event::Apply(Guarded(Ok(unannotated))).into()
+            ))
             .pods
             .len(),
         1
@@ -381,7 +384,7 @@ fn service_change_affects_pods_matching_old_or_new_selector() {
 
 #[test]
 fn mesh_services_get_upstream_annotations_unless_overridden() {
-    let namespace = |value: &str| -> NamespaceMeta {
+    let namespace = |value: &str| -> Namespace {
         let labels = json!({ "kuma.io/sidecar-injection": value });
         serde_json::from_value(json!({ "metadata": { "name": "sales", "labels": labels } }))
             .unwrap()

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use kube::core::ObjectMeta;
+use kube::{Resource as _, ResourceExt as _};
 
 use super::observed::SlimPod;
-use crate::api::FIELD_MANAGER;
+use crate::cluster::{FIELD_MANAGER, MANAGED_BY_LABEL};
 use crate::control_plane::{ProxyKey, ProxyKeys};
 use crate::injection::{SECRET_ANNOTATION, SECRET_PREFIX};
 use crate::proxy::{CA_FILE, TOKEN_FILE};
@@ -27,7 +28,7 @@ pub(super) struct IssuedPodToken {
 impl SlimPod {
     /// Returns the name of the token Secret that the pod mounts.
     pub(super) fn token_secret_name(&self) -> Option<&str> {
-        let name = self.metadata.annotations.get(SECRET_ANNOTATION)?;
+        let name = self.annotations().get(SECRET_ANNOTATION)?;
         // Permission to create pods must not allow overwriting other Secrets.
         name.starts_with(SECRET_PREFIX).then_some(name.as_str())
     }
@@ -47,8 +48,7 @@ impl SlimPod {
         if self.token_secret_name().is_none() || self.is_terminating() || self.has_terminated() {
             return false;
         }
-        let created = self.metadata.creation_timestamp.as_deref();
-        let created: Option<Timestamp> = created.and_then(|time| time.parse().ok());
+        let created = self.creation_timestamp().map(|time| time.0);
         let has_started = !self.status.pod_ip.is_empty();
         // A token older than the pod was for an earlier pod with the same name, as in a
         // StatefulSet. That pod's deletion may have been missed.
@@ -63,24 +63,29 @@ impl SlimPod {
     }
 
     /// Builds the token Secret, owned by the pod.
-    pub(super) fn token_secret(&self, token: &str, ca: &str) -> Value {
-        let meta = &self.metadata;
-        json!({
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": {
-                "name": self.token_secret_name(),
-                "namespace": meta.namespace,
-                "labels": { "app.kubernetes.io/managed-by": FIELD_MANAGER },
-                "ownerReferences": [{ "apiVersion": "v1", "kind": "Pod", "name": meta.name, "uid": meta.uid }],
+    pub(super) fn token_secret(&self, token: &str, ca: &str) -> Secret {
+        let data = [(TOKEN_FILE, token), (CA_FILE, ca)];
+        Secret {
+            metadata: ObjectMeta {
+                name: self.token_secret_name().map(str::to_owned),
+                namespace: self.namespace(),
+                labels: Some([(MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned())].into()),
+                owner_references: self.owner_ref(&()).map(|owner| vec![owner]),
+                ..ObjectMeta::default()
             },
-            "data": { TOKEN_FILE: BASE64.encode(token), CA_FILE: BASE64.encode(ca) },
-        })
+            data: Some(
+                data.map(|(key, text)| (key.to_owned(), ByteString(text.into())))
+                    .into(),
+            ),
+            ..Secret::default()
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

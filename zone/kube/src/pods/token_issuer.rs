@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::Secret;
-use serde_json::Value;
+use kube::{Resource as _, ResourceExt as _};
 use tokio::time::Instant;
 use torii_runtime::clock;
 
-use super::cache::{NamespacedName, PodCache};
-use super::controller::{MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, PodContext, involved_object};
+use super::cache::PodCache;
+use super::controller::{CONTROLLER, PodContext};
 use super::observed::SlimPod;
 use super::token::{IssuedPodToken, TOKEN_TTL};
-use crate::api::Collection;
+use crate::cluster::{self, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, NamespacedName};
 use crate::control_plane::ProxyKeys;
+use crate::telemetry;
 
 /// Initial and maximum backoff for writing a pod's token Secret. Every attempt issues a token that
 /// the zone records, so retries slow down even though the pod is waiting.
@@ -93,8 +93,8 @@ impl PodTokenIssuer {
         }
     }
 
-    /// Issues tokens for one round of queued pods.
-    pub(super) async fn issue_pending(&mut self, cache: &PodCache, context: &PodContext) {
+    /// Issues tokens for one round of queued pods. Returns `false` if any failed.
+    pub(super) async fn issue_pending(&mut self, cache: &PodCache, context: &PodContext) -> bool {
         let now = Instant::now();
         if self.pending.is_empty() {
             let due = self
@@ -109,26 +109,25 @@ impl PodTokenIssuer {
             && let Some(id) = self.pending.pop_first()
         {
             let issued = self.issued.get(&id).copied();
-            let pod = cache.pod(&id).map(|pod| (pod, cache.mesh(pod)));
-            let needs = |(pod, mesh): &(&SlimPod, &str)| {
-                pod.needs_token(issued, wall_time, (&self.keys, mesh))
+            let pod = cache.pod(&id).map(|pod| (cache.mesh(&pod), pod));
+            let pod =
+                pod.filter(|(mesh, pod)| pod.needs_token(issued, wall_time, (&self.keys, mesh)));
+            let Some((mesh, pod)) = pod else {
+                self.failed.remove(&id);
+                continue;
             };
-            match pod.filter(needs) {
-                Some((pod, mesh)) => batch.push((id, pod, mesh, self.keys.newest(mesh))),
-                None => {
-                    self.failed.remove(&id);
-                }
-            }
+            let key = self.keys.newest(&mesh);
+            batch.push(async move {
+                let result = issue_token(context, &pod, &mesh).await;
+                (
+                    id,
+                    key,
+                    result.map_err(|reason| (pod.object_ref(&()), reason)),
+                )
+            });
         }
-        let results = batch.into_iter().map(|(id, pod, mesh, key)| async move {
-            let result = issue_token(context, pod, mesh).await;
-            (
-                id,
-                key,
-                result.map_err(|reason| (involved_object(pod), reason)),
-            )
-        });
-        let mut results = futures::stream::iter(results).buffer_unordered(MAX_CONCURRENT_WRITES);
+        let mut succeeded = true;
+        let mut results = futures::stream::iter(batch).buffer_unordered(MAX_CONCURRENT_WRITES);
         while let Some((id, key, result)) = results.next().await {
             let (object, reason) = match result {
                 Ok(()) => {
@@ -151,19 +150,18 @@ impl PodTokenIssuer {
             }
             let failure = IssueFailure::new(reason, previous, Instant::now());
             self.failed.insert(id, failure);
+            telemetry::record_retry(CONTROLLER);
+            succeeded = false;
         }
+        succeeded
     }
 }
 
 async fn issue_token(context: &PodContext, pod: &SlimPod, mesh: &str) -> Result<(), String> {
-    let meta = &pod.metadata;
-    let name = format!("{}.{}", meta.name, meta.namespace);
+    let name = format!("{}.{}", pod.name_any(), pod.namespace_name());
     let token = context.zone.proxy_token(mesh, &name, TOKEN_TTL).await;
     let secret = pod.token_secret(&token.map_err(|error| error.to_string())?, &context.ca);
-    let collection = Collection::builtin::<Secret>(Some(&meta.namespace));
-    let name = pod.token_secret_name().unwrap_or_default();
-    let written = context.api.apply::<Value>(&collection, name, &secret).await;
-    match written {
+    match cluster::apply(&context.client, &secret).await {
         // The namespace is being deleted, and the pod with it.
         Err(error) if error.is_not_found() => Ok(()),
         written => written.map(drop).map_err(|error| error.to_string()),

@@ -1,30 +1,35 @@
 //! Controller loop that syncs Kubernetes objects to the control plane.
 
+use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Secret as CoreSecret;
-use serde_json::Value;
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
+use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::{Api, Client};
 use tokio::time::Instant;
 use torii_api_types::status::Status;
 use torii_api_types::watch::WatchEvent;
 use torii_resource::kinds::{GlobalSecret, Secret};
 use torii_resource::{Descriptor, Kind as _, Mode};
-use torii_runtime::clock;
+use torii_runtime::{Readiness, clock};
 
 use super::convert::ClusterOrigin;
 use super::secret_type;
-use super::state::SyncState;
+use super::state::{ObjectId, SyncState};
 use super::status_poll::PollSchedule;
-use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
+use crate::cluster::{BatchQueue, GuardedEvent, watch, watch_config};
 use crate::control_plane::ControlPlaneClient;
-use crate::crds;
 use crate::events::EventRecorder;
+use crate::{crds, telemetry};
+
+/// Name of this controller in logs and metrics.
+pub(crate) const CONTROLLER: &str = "resources";
 
 /// Clients and settings of the resource sync controller.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct ResourceSyncContext {
     /// Kubernetes API client.
-    pub(crate) api: ClusterApi,
+    pub(crate) client: Client,
+    /// Readiness of the process, which waits for the initial lists.
+    pub(crate) readiness: Readiness,
     /// Control plane that the objects are written to.
     pub(crate) control_plane: ControlPlaneClient,
     /// Kinds to sync.
@@ -37,26 +42,32 @@ pub(crate) struct ResourceSyncContext {
 
 /// Event from the API server or the control plane.
 enum SyncEvent {
-    Objects(&'static Descriptor, WatcherEvent<Value>),
+    Objects(&'static Descriptor, Box<GuardedEvent<DynamicObject>>),
     ControlPlane(WatchEvent),
 }
 
-/// Syncs objects to the control plane and updates their status. Returns only if a watch task fails.
-pub(crate) async fn run(context: ResourceSyncContext) {
-    let (tx, mut rx) = mpsc::channel(256);
-    let mut sources = JoinSet::new();
-    for kind in context.kinds.clone() {
-        let target = watch_target(kind, &context.origin.namespace);
-        let tx = tx.clone();
-        sources.spawn(watch_objects(context.api.clone(), target, move |event| {
-            let tx = tx.clone();
-            async move { tx.send(SyncEvent::Objects(kind, event)).await.is_ok() }
-        }));
+/// Starts the watches and returns the loop that syncs objects to the control plane and updates
+/// their status. The loop ends only if a watch task fails.
+pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + Send {
+    let mut queue = BatchQueue::new(CONTROLLER);
+    for &kind in &context.kinds {
+        let (client, resource) = (context.client.clone(), api_resource(kind));
+        let (api, config) = match core_secret_type(kind) {
+            Some(secret_type) => (
+                Api::namespaced_with(client, &context.origin.namespace, &resource),
+                watch_config().fields(&format!("type={secret_type}")),
+            ),
+            None => (Api::all_with(client, &resource), watch_config()),
+        };
+        let events = watch(api, config, &context.readiness);
+        queue.add_stream(events.map(move |event| SyncEvent::Objects(kind, Box::new(event))));
     }
-    sources.spawn(context.control_plane.clone().watch(&[], move |changes| {
-        let tx = tx.clone();
-        async move { tx.send(SyncEvent::ControlPlane(changes)).await.is_ok() }
-    }));
+    let sink = queue.sink(SyncEvent::ControlPlane);
+    queue.spawn(context.control_plane.clone().watch(&[], sink));
+    run(context, queue)
+}
+
+async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, ObjectId>) {
     let mut state = SyncState::new(context.origin.clone());
     let mut cp_status = Status::default();
     let mut schedule = PollSchedule::new(Instant::now());
@@ -65,25 +76,23 @@ pub(crate) async fn run(context: ResourceSyncContext) {
         let next = state
             .next_deadline()
             .map_or(next_poll, |next| next.min(next_poll));
-        tokio::select! {
-            event = rx.recv() => {
-                let Some(event) = event else { return };
-                handle_event(&mut state, event);
-                // Drain queued events so that they are written in one batch.
-                while let Ok(event) = rx.try_recv() {
-                    handle_event(&mut state, event);
-                }
+        let Some(batch) = queue.next(Some(next)).await else {
+            return;
+        };
+        let started = Instant::now();
+        let mut had_work = !batch.events.is_empty() || !batch.writes.is_empty();
+        for event in batch.events {
+            match event {
+                SyncEvent::Objects(kind, event) => state.on_object_event(kind, *event),
+                SyncEvent::ControlPlane(changes) => state.on_control_plane_changes(&changes),
             }
-            // Watch tasks only exit because of a bug. Return so that the supervisor restarts the
-            // controller.
-            _ = sources.join_next() => return,
-            () = tokio::time::sleep_until(next) => {}
         }
         state.find_orphans(&context.control_plane, |_| false).await;
         state.delete_pending(&context.control_plane).await;
         state.check_ingresses(&context.control_plane).await;
         if state.write_due(&context.control_plane).await {
             schedule.on_write(Instant::now());
+            had_work = true;
         }
         if schedule.next_poll_at() <= Instant::now() {
             state.queue_new_results();
@@ -95,18 +104,21 @@ pub(crate) async fn run(context: ResourceSyncContext) {
                 state.on_status_change();
             }
         }
-        let cluster = (&context.api, &context.events);
-        let pending = state
-            .update_statuses(cluster, &cp_status, clock::now())
+        let cluster = (&context.client, &context.events);
+        let (pending, failed) = state
+            .update_statuses(batch.writes, cluster, &cp_status, clock::now())
             .await;
         schedule.mark_pending(pending);
-    }
-}
-
-fn handle_event(state: &mut SyncState, event: SyncEvent) {
-    match event {
-        SyncEvent::Objects(kind, event) => state.on_object_event(kind, event),
-        SyncEvent::ControlPlane(changes) => state.on_control_plane_changes(&changes),
+        if had_work {
+            let succeeded = !state.take_write_failure() && failed.is_empty();
+            telemetry::record_reconcile(CONTROLLER, succeeded, started.elapsed());
+        }
+        for (id, error) in failed {
+            queue.retry_write(id, &error);
+        }
+        for id in state.take_stale_statuses(Instant::now()) {
+            queue.schedule_write(id);
+        }
     }
 }
 
@@ -128,18 +140,21 @@ pub(crate) fn target_mode<'a>(
         .unwrap_or(primary)
 }
 
-fn watch_target(kind: &Descriptor, namespace: &str) -> WatchTarget {
-    let secret_kind = if kind.name == Secret::DESCRIPTOR.name {
-        secret_type::MESH_SECRET_TYPE
-    } else if kind.name == GlobalSecret::DESCRIPTOR.name {
-        "system.kuma.io/global-secret"
-    } else {
-        return WatchTarget::all(Collection::custom(&crds::plural(kind), None));
-    };
-    WatchTarget {
-        fields: format!("type={secret_kind}"),
-        ..WatchTarget::all(Collection::builtin::<CoreSecret>(Some(namespace)))
+/// Returns the type of the core Secrets that back a kind, or `None` for a custom resource.
+fn core_secret_type(kind: &Descriptor) -> Option<&'static str> {
+    if kind.name == Secret::DESCRIPTOR.name {
+        return Some(secret_type::MESH_SECRET_TYPE);
     }
+    (kind.name == GlobalSecret::DESCRIPTOR.name).then_some("system.kuma.io/global-secret")
+}
+
+/// Returns the Kubernetes resource whose objects are synced as `kind`.
+pub(super) fn api_resource(kind: &Descriptor) -> ApiResource {
+    if core_secret_type(kind).is_some() {
+        return ApiResource::erase::<CoreSecret>(&());
+    }
+    let gvk = GroupVersionKind::gvk(crds::GROUP, crds::VERSION, kind.name);
+    ApiResource::from_gvk_with_plural(&gvk, &crds::plural(kind))
 }
 
 #[cfg(test)]

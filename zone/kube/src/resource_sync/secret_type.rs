@@ -1,9 +1,8 @@
 //! Detects that a missing Secret resource exists as a Kubernetes Secret of the wrong type.
 
 use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, Client};
 use serde_json::Value;
-
-use crate::api::{ClusterApi, Collection};
 
 /// Type of the Kubernetes Secrets that are synced as mesh Secrets.
 pub(super) const MESH_SECRET_TYPE: &str = "system.kuma.io/secret";
@@ -18,11 +17,10 @@ pub(super) fn referenced_secret<'a>(spec: &'a Value, field: &str) -> Option<&'a 
 
 /// Returns a message suffix with the fix if the Secret has the wrong type, and an empty string
 /// otherwise.
-pub(super) async fn wrong_type_hint(api: &ClusterApi, namespace: &str, name: &str) -> String {
-    let secrets = Collection::builtin::<Secret>(Some(namespace));
-    let secret: Option<Value> = api.get(&secrets, name).await.ok().flatten();
-    match secret.as_ref().map(|secret| &secret["type"]) {
-        Some(Value::String(other)) if other != MESH_SECRET_TYPE => format!(
+pub(super) async fn wrong_type_hint(client: &Client, namespace: &str, name: &str) -> String {
+    let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+    match secrets.get(name).await.ok().and_then(|secret| secret.type_) {
+        Some(other) if other != MESH_SECRET_TYPE => format!(
             "; Secret {name} in namespace {namespace} has type {other}. Recreate it with type {MESH_SECRET_TYPE}, and put the PEM private key followed by the certificates in `value`"
         ),
         _ => String::new(),

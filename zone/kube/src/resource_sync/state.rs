@@ -1,6 +1,7 @@
 //! Sync state of each Kubernetes object and its control plane resource.
 
 mod entry;
+mod objects;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,10 +14,8 @@ use torii_client::ProblemDetails;
 use torii_resource::kinds::{Mesh, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _, Outcome, ResourceKey};
 
-use super::convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject, is_pod_dataplane};
-use crate::api::WatcherEvent;
+use super::convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
 use crate::control_plane::{ControlPlaneClient, ControlPlaneError};
-use crate::work_queue::WorkQueue;
 
 use entry::{Entry, MAX_BACKOFF, backoff_delay};
 
@@ -30,7 +29,7 @@ const MAX_UNAVAILABLE_BACKOFF: Duration = Duration::from_secs(5);
 const DELETE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Kind, namespace and name of an object.
-type ObjectId = (&'static str, String, String);
+pub(crate) type ObjectId = (&'static str, String, String);
 
 /// Result of writing an object to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +51,12 @@ pub(crate) struct SyncState {
     /// Kinds that must be scanned for orphans: resources whose object no longer exists.
     gc_pending: BTreeMap<&'static str, &'static Descriptor>,
     listed_kinds: BTreeSet<&'static str>,
+    /// Objects that a list in progress has not returned yet.
+    unlisted: BTreeSet<ObjectId>,
+    /// Objects that exist but cannot be decoded. Their resources are left unchanged.
+    undecodable: BTreeSet<ObjectId>,
+    /// Whether a write to the control plane has failed since the last `take_write_failure`.
+    write_failed: bool,
     /// Kinds with a rejected deletion, and the time to scan them again. The retry is scheduled when
     /// another resource changes.
     gc_blocked: BTreeMap<&'static str, &'static Descriptor>,
@@ -64,8 +69,8 @@ pub(crate) struct SyncState {
     /// Objects with a new write result since the last status poll.
     new_results: BTreeSet<ObjectId>,
     /// Objects whose status may need an update.
-    status_queue: WorkQueue<ObjectId>,
-    /// Time at which all other objects are added to `status_queue`.
+    stale_statuses: BTreeSet<ObjectId>,
+    /// Time at which all other objects are added to `stale_statuses`.
     refresh_all_at: Option<Instant>,
 }
 
@@ -77,47 +82,16 @@ impl SyncState {
             pending_deletes: BTreeMap::new(),
             gc_pending: BTreeMap::new(),
             listed_kinds: BTreeSet::new(),
+            unlisted: BTreeSet::new(),
+            undecodable: BTreeSet::new(),
+            write_failed: false,
             gc_blocked: BTreeMap::new(),
             gc_retry_at: None,
             undeletable: BTreeSet::new(),
             changed_ingresses: BTreeSet::new(),
             new_results: BTreeSet::new(),
-            status_queue: WorkQueue::default(),
+            stale_statuses: BTreeSet::new(),
             refresh_all_at: None,
-        }
-    }
-
-    /// Handles a watch event from the API server.
-    pub(crate) fn on_object_event(
-        &mut self,
-        kind: &'static Descriptor,
-        event: WatcherEvent<Value>,
-    ) {
-        match event {
-            WatcherEvent::Listed(objects) => {
-                let objects = objects.into_iter();
-                let listed: BTreeSet<ObjectId> = objects
-                    .filter(|object| !is_pod_dataplane(kind, object))
-                    .map(|object| self.upsert(kind, object))
-                    .collect();
-                let of_kind = self
-                    .entries
-                    .keys()
-                    .filter(|id| id.0 == kind.name && !listed.contains(*id));
-                for id in of_kind.cloned().collect::<Vec<_>>() {
-                    self.remove(&id);
-                }
-                if self.listed_kinds.insert(kind.name) {
-                    self.gc_pending.insert(kind.name, kind);
-                }
-            }
-            WatcherEvent::Applied(object) if is_pod_dataplane(kind, &object) => {
-                self.remove(&object_id(kind, &object))
-            }
-            WatcherEvent::Applied(object) => {
-                self.upsert(kind, object);
-            }
-            WatcherEvent::Deleted(object) => self.remove(&object_id(kind, &object)),
         }
     }
 
@@ -177,12 +151,11 @@ impl SyncState {
         let others = [soon, self.gc_retry_at, self.refresh_all_at]
             .into_iter()
             .flatten();
-        due.chain(others)
-            .chain(self.status_queue.next_deadline(now))
-            .min()
+        due.chain(others).min()
     }
 
-    fn upsert(&mut self, kind: &'static Descriptor, object: Value) -> ObjectId {
+    /// Tracks a new or changed object, and schedules its write.
+    pub(crate) fn upsert(&mut self, kind: &'static Descriptor, object: Value) {
         let id = object_id(kind, &object);
         let converted = ConvertedObject::new(object, kind, &self.origin);
         if let Some(entry) = self.entries.get_mut(&id)
@@ -194,7 +167,7 @@ impl SyncState {
             if entry.is_secret() {
                 entry.converted.status = status;
             }
-            return id;
+            return;
         }
         let before = self.entries.remove(&id);
         let was_stored = before.as_ref().is_some_and(|before| before.stored);
@@ -222,16 +195,15 @@ impl SyncState {
             written_at: None,
             reverts: None,
         };
-        self.entries.insert(id.clone(), entry);
-        id
+        self.entries.insert(id, entry);
     }
 
-    fn remove(&mut self, id: &ObjectId) {
+    /// Forgets a deleted object, and schedules the deletion of its resource.
+    pub(crate) fn remove(&mut self, id: &ObjectId) {
         let Some(entry) = self.entries.remove(id) else {
             return;
         };
         self.new_results.remove(id);
-        self.status_queue.remove(id);
         if let Some(key) = entry.key {
             self.release(key, entry.kind, entry.stored);
         }
@@ -263,6 +235,10 @@ impl SyncState {
             self.gc_pending.append(&mut self.gc_blocked);
         }
         for (name, kind) in self.gc_pending.clone() {
+            if !self.listed_kinds.contains(name) {
+                // Until the list is complete, every resource would look like an orphan.
+                continue;
+            }
             let resources = match control_plane.list(kind).await {
                 Ok((resources, _)) => resources,
                 Err(error) => {
@@ -280,7 +256,11 @@ impl SyncState {
                 let text = |field: &str| resource[field].as_str().unwrap_or_default();
                 let key = ResourceKey::new(kind.name, text("mesh"), text("name"));
                 let is_owned = resource["labels"][CLUSTER_LABEL] == self.origin.cluster.as_str();
-                if is_owned && !tracked.contains(&key) && !retain(&key) {
+                if is_owned
+                    && !tracked.contains(&key)
+                    && !retain(&key)
+                    && !self.is_undecodable(kind, &key)
+                {
                     self.pending_deletes.insert(key, kind);
                 }
             }
@@ -353,6 +333,7 @@ impl SyncState {
                     if entries.any(|entry| entry.failures == 0) {
                         tracing::warn!(%error, "failed to write objects to the control plane; retrying");
                     }
+                    self.write_failed = true;
                     self.schedule_retry(batch, &error);
                     continue;
                 }
@@ -425,6 +406,11 @@ impl SyncState {
                 }
             }
         }
+    }
+
+    /// Returns `true` if the control plane was unavailable for a write since the last call.
+    pub(crate) fn take_write_failure(&mut self) -> bool {
+        std::mem::take(&mut self.write_failed)
     }
 
     /// Returns the write results since the last call. Used for derived objects, which have no

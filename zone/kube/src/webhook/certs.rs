@@ -10,13 +10,15 @@ use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::core::v1::Secret;
+use kube::core::{ApiResource, DynamicObject};
+use kube::{Api, Client};
 use rustls::ServerConfig;
 use serde_json::Value;
 use torii_auth::tls::{Ca, ClientAuth, TlsError, TlsIdentity, server_config};
 use torii_auth::token::TEN_YEARS;
 use torii_runtime::clock;
 
-use crate::api::{ApiError, ClusterApi, Collection};
+use crate::cluster::{ApiError, post_params};
 
 /// Secret with the webhook CA, in the control plane's namespace.
 const SECRET_NAME: &str = "torii-kube-webhook";
@@ -37,18 +39,6 @@ pub(crate) enum WebhookCertError {
     MissingKey(&'static str),
 }
 
-impl WebhookCertError {
-    /// Returns `true` if a retry may succeed.
-    pub(crate) fn is_retryable(&self) -> bool {
-        match self {
-            Self::Secret(error @ (ApiError::Status(_) | ApiError::Transport(_))) => {
-                !error.is_permanent()
-            }
-            _ => false,
-        }
-    }
-}
-
 /// The webhook CA certificate and this replica's serving certificate.
 pub(crate) struct WebhookCerts {
     /// PEM-encoded CA certificate.
@@ -60,29 +50,24 @@ pub(crate) struct WebhookCerts {
 impl WebhookCerts {
     /// Loads the CA from its Secret, creating it if necessary, and issues a serving certificate.
     pub(crate) async fn load_or_create(
-        api: &ClusterApi,
+        client: &Client,
         namespace: &str,
         service: &str,
     ) -> Result<Self, WebhookCertError> {
-        let secrets = Collection::builtin::<Secret>(Some(namespace));
-        let secret = match api.get::<Secret>(&secrets, SECRET_NAME).await? {
+        let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+        let secret = match secrets.get_opt(SECRET_NAME).await.map_err(ApiError::from)? {
             Some(secret) => secret,
-            None => match api
-                .put::<Secret>(
-                    &secrets,
-                    SECRET_NAME,
-                    &generate_ca_secret(namespace)?,
-                    false,
-                )
-                .await
-            {
-                // Another replica created it first.
-                Err(error) if error.is_conflict() => api
-                    .get(&secrets, SECRET_NAME)
-                    .await?
-                    .ok_or(WebhookCertError::MissingKey(CA_CERT_KEY))?,
-                created => created?,
-            },
+            None => {
+                let new = generate_ca_secret(namespace)?;
+                match secrets.create(&post_params(), &new).await {
+                    // Another replica created it first.
+                    Err(kube::Error::Api(status)) if status.is_already_exists() => {
+                        secrets.get(SECRET_NAME).await
+                    }
+                    created => created,
+                }
+                .map_err(ApiError::from)?
+            }
         };
         let text = |key: &'static str| {
             let data = secret.data.as_ref().and_then(|data| data.get(key));
@@ -131,24 +116,24 @@ fn generate_ca_secret(namespace: &str) -> Result<Secret, TlsError> {
 /// Sets `caBundle` in the validating and mutating webhook configurations called `name`, if it
 /// differs.
 pub(crate) async fn update_ca_bundle(
-    api: &ClusterApi,
+    client: &Client,
     name: &str,
     ca_pem: &str,
 ) -> Result<(), ApiError> {
-    let validating = Collection::builtin::<ValidatingWebhookConfiguration>(None);
-    let mutating = Collection::builtin::<MutatingWebhookConfiguration>(None);
-    for collection in [validating, mutating] {
-        let Some(configuration) = api.get::<Value>(&collection, name).await? else {
-            tracing::debug!(
-                ?collection,
-                name,
-                "webhook configuration not found; skipping"
-            );
+    // Untyped, because an update must keep the fields that a newer API server has added.
+    let validating = ApiResource::erase::<ValidatingWebhookConfiguration>(&());
+    let mutating = ApiResource::erase::<MutatingWebhookConfiguration>(&());
+    for resource in [validating, mutating] {
+        let api = Api::<DynamicObject>::all_with(client.clone(), &resource);
+        let kind = resource.kind;
+        let Some(mut configuration) = api.get_opt(name).await? else {
+            tracing::debug!(kind, name, "webhook configuration not found; skipping");
             continue;
         };
-        if let Some(updated) = with_ca_bundle(&configuration, ca_pem) {
-            api.put::<Value>(&collection, name, &updated, true).await?;
-            tracing::info!(?collection, name, "updated webhook caBundle");
+        if let Some(updated) = with_ca_bundle(&configuration.data, ca_pem) {
+            configuration.data = updated;
+            api.replace(name, &post_params(), &configuration).await?;
+            tracing::info!(kind, name, "updated webhook caBundle");
         }
     }
     Ok(())
@@ -167,24 +152,9 @@ fn with_ca_bundle(configuration: &Value, ca_pem: &str) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
-    use kube::core::response::Status;
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn only_transient_api_errors_are_retryable() {
-        let api_error = |code| {
-            let status = Status::failure("no", "").with_code(code);
-            WebhookCertError::Secret(ApiError::Status(Box::new(status)))
-        };
-        assert!(api_error(500).is_retryable());
-        assert!(
-            !api_error(403).is_retryable(),
-            "retrying cannot fix missing permissions"
-        );
-        assert!(!WebhookCertError::MissingKey(CA_PRIVATE_KEY).is_retryable());
-    }
 
     #[test]
     fn ca_bundle_is_updated_only_when_different() {

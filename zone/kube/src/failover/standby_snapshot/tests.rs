@@ -2,8 +2,6 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::routing::get;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
 use serde_json::json;
@@ -11,8 +9,7 @@ use tokio::sync::watch;
 use torii_auth::tls::Ca;
 
 use super::*;
-use crate::failover::initial_leader_flags;
-use crate::fakes::FakeApiServer;
+use crate::failover::{initial_leader_flags, running_zone_client};
 
 type Revision = watch::Receiver<u64>;
 
@@ -56,20 +53,8 @@ fn remove_snapshot_deletes_temporary_files() {
 #[tokio::test]
 async fn standby_replicates_leader_snapshot() {
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let (cluster, api) = FakeApiServer::start().await;
     let ca = Ca::generate("zone", Timestamp::now()).unwrap();
-    let data = [
-        ("ca.crt", ca.certificate_pem()),
-        ("admin-token", "a.b.c"),
-        ("ca.key", "key"),
-        ("own.backup", "own"),
-    ];
-    let data = data.map(|(name, text)| (name.to_owned(), STANDARD.encode(text).into()));
-    let data = serde_json::Map::from_iter(data);
-    cluster.put(
-        "secrets",
-        json!({ "metadata": { "name": "torii-zone", "namespace": "system" }, "data": data }),
-    );
+    let api = running_zone_client(ca.certificate_pem());
 
     let dir = tempfile::tempdir().unwrap();
     let (revision, revision_rx) = watch::channel(1);
@@ -101,7 +86,7 @@ async fn standby_replicates_leader_snapshot() {
 
 #[tokio::test]
 async fn snapshot_is_discarded_only_after_max_staleness() {
-    let (_cluster, api) = FakeApiServer::start().await;
+    let api = running_zone_client("");
     let dir = tempfile::tempdir().unwrap();
     let flags = initial_leader_flags(dir.path());
     let file = dir.path().join(SNAPSHOT_FILE);

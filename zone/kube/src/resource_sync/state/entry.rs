@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ObjectReference;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use torii_api_types::status::Status;
@@ -13,7 +14,7 @@ use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
 
 use super::ObjectId;
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
-use crate::events::InvolvedObject;
+use crate::resource_sync::api_resource;
 use crate::resource_sync::convert::ConvertedObject;
 use crate::resource_sync::secret_type;
 use crate::resource_sync::served_condition::{
@@ -55,15 +56,15 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn involved_object(&self, (kind, namespace, name): &ObjectId) -> InvolvedObject {
-        let involved = InvolvedObject::custom(kind, (namespace, name, &self.converted.uid));
-        if !self.is_secret() {
-            return involved;
-        }
-        InvolvedObject {
-            api_version: "v1".to_owned(),
-            kind: Secret::DESCRIPTOR.name.to_owned(),
-            ..involved
+    pub(super) fn involved_object(&self, (_, namespace, name): &ObjectId) -> ObjectReference {
+        let resource = api_resource(self.kind);
+        ObjectReference {
+            api_version: Some(resource.api_version),
+            kind: Some(resource.kind),
+            namespace: Some(namespace.clone()).filter(|namespace| !namespace.is_empty()),
+            name: Some(name.clone()),
+            uid: Some(self.converted.uid.clone()),
+            ..ObjectReference::default()
         }
     }
 

@@ -1,23 +1,22 @@
 //! Writes the `Accepted` and `Served` conditions to object statuses.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use jiff::Timestamp;
-use serde_json::Value;
+use kube::api::Patch;
+use kube::core::DynamicObject;
+use kube::{Api, Client};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 use torii_api_types::status::Status;
 
-use super::SyncState;
-use crate::api::{ClusterApi, Collection};
-use crate::crds::plural;
+use super::{ObjectId, SyncState};
+use crate::cluster::{ApiError, MAX_CONCURRENT_WRITES, patch_params};
 use crate::events::EventRecorder;
-use crate::resource_sync::secret_type;
+use crate::resource_sync::{api_resource, secret_type};
 
-/// Maximum number of concurrent status updates, and of updates per round. The round limit keeps
-/// status updates from delaying new writes.
-const MAX_CONCURRENT_UPDATES: usize = 8;
-const MAX_UPDATES_PER_ROUND: usize = 64;
 /// Delay before refreshing the status of served objects after a proxy change. It avoids updating
 /// thousands of objects twice while a proxy connects or disconnects.
 pub(super) const REFRESH_ALL_DELAY: Duration = Duration::from_secs(10);
@@ -34,42 +33,42 @@ impl SyncState {
             let is_recent = |written: Instant| now.duration_since(written) < RECENT_WRITE_WINDOW;
             !entry.was_served() || entry.written_at.is_some_and(is_recent)
         });
-        self.status_queue.extend(urgent.map(|(id, _)| id.clone()));
+        self.stale_statuses.extend(urgent.map(|(id, _)| id.clone()));
         self.refresh_all_at.get_or_insert(now + REFRESH_ALL_DELAY);
     }
 
-    pub(super) fn queue_all_if_due(&mut self, now: Instant) {
-        if self.refresh_all_at.take_if(|from| *from <= now).is_some() {
-            self.status_queue.extend(self.entries.keys().cloned());
-        }
-    }
-
-    /// Queues status updates for objects with new write results. Call this just before polling the
-    /// control plane's status.
+    /// Marks the statuses of objects with new write results as stale. Call this just before polling
+    /// the control plane's status.
     pub(crate) fn queue_new_results(&mut self) {
-        for id in std::mem::take(&mut self.new_results) {
-            self.status_queue.insert(id);
-        }
+        self.stale_statuses.append(&mut self.new_results);
     }
 
-    /// Writes one round of queued status updates. Returns `true` if any change is still
-    /// propagating.
+    /// Returns the objects whose status may have become stale since the last call.
+    pub(crate) fn take_stale_statuses(&mut self, now: Instant) -> BTreeSet<ObjectId> {
+        if self.refresh_all_at.take_if(|from| *from <= now).is_some() {
+            self.stale_statuses.extend(self.entries.keys().cloned());
+        }
+        std::mem::take(&mut self.stale_statuses)
+    }
+
+    /// Writes the statuses of `objects` where they differ. Returns whether any change is still
+    /// propagating, and the writes that failed.
     pub(crate) async fn update_statuses(
         &mut self,
-        (api, events): (&ClusterApi, &EventRecorder),
+        objects: Vec<ObjectId>,
+        (client, events): (&Client, &EventRecorder),
         cp_status: &Status,
         now: Timestamp,
-    ) -> bool {
-        self.queue_all_if_due(Instant::now());
-        let (mut updates, mut pending) = (Vec::new(), false);
-        while updates.len() < MAX_UPDATES_PER_ROUND
-            && let Some(id) = self.status_queue.pop(Instant::now())
-        {
+    ) -> (bool, Vec<(ObjectId, ApiError)>) {
+        let (mut updates, mut pending, mut failed) = (Vec::new(), false, Vec::new());
+        for id in objects {
             let Some(entry) = self.entries.get_mut(&id) else {
                 continue;
             };
             let hint = match entry.missing_secret(cp_status) {
-                Some(name) => secret_type::wrong_type_hint(api, &self.origin.namespace, name).await,
+                Some(name) => {
+                    secret_type::wrong_type_hint(client, &self.origin.namespace, name).await
+                }
                 None => String::new(),
             };
             let (status, is_pending) = entry.build_status(cp_status, &hint, now);
@@ -89,23 +88,19 @@ impl SyncState {
             let differs =
                 |(field, value): (&String, &Value)| entry.converted.status[field] != *value;
             if status.as_object().into_iter().flatten().any(differs) {
-                updates.push((id, plural(entry.kind), status));
+                let (client, resource) = (client.clone(), api_resource(entry.kind));
+                let api: Api<DynamicObject> = match id.1.as_str() {
+                    "" => Api::all_with(client, &resource),
+                    namespace => Api::namespaced_with(client, namespace, &resource),
+                };
+                updates.push(async move {
+                    let patch = Patch::Merge(json!({ "status": status }));
+                    let result = api.patch_status(&id.2, &patch_params(), &patch).await;
+                    (id, status, result.map(drop).map_err(ApiError::from))
+                });
             }
         }
-        let updates: Vec<_> = updates
-            .into_iter()
-            .map(|(id, plural, status)| {
-                let api = api.clone();
-                async move {
-                    let namespace = Some(id.1.as_str()).filter(|namespace| !namespace.is_empty());
-                    let result = api
-                        .patch_status(&Collection::custom(&plural, namespace), &id.2, &status)
-                        .await;
-                    (id, status, result)
-                }
-            })
-            .collect();
-        let mut updates = futures::stream::iter(updates).buffer_unordered(MAX_CONCURRENT_UPDATES);
+        let mut updates = futures::stream::iter(updates).buffer_unordered(MAX_CONCURRENT_WRITES);
         while let Some((id, status, result)) = updates.next().await {
             match result {
                 Ok(()) => {
@@ -122,11 +117,11 @@ impl SyncState {
                 }
                 Err(error) if error.is_not_found() => {}
                 Err(error) => {
-                    tracing::debug!(%error, object = id.2, "failed to update object status; retrying");
-                    self.status_queue.requeue(id, &error, Instant::now());
+                    tracing::warn!(%error, object = id.2, "failed to update object status; retrying");
+                    failed.push((id, error));
                 }
             }
         }
-        pending
+        (pending, failed)
     }
 }

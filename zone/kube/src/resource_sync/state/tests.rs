@@ -1,3 +1,5 @@
+use kube::core::DynamicObject;
+use kube::runtime::watcher::Event;
 use serde_json::json;
 use torii_api_types::watch::WatchChange;
 use torii_client::ClientError;
@@ -6,12 +8,25 @@ use torii_resource::kinds::{Dataplane, MeshGateway};
 
 use super::status::REFRESH_ALL_DELAY;
 use super::*;
+use crate::cluster::Guarded;
 
 fn new_state() -> SyncState {
     SyncState::new(ClusterOrigin {
         namespace: "torii-system".to_owned(),
         cluster: "c-1".to_owned(),
     })
+}
+
+fn decode(object: Value) -> Guarded<DynamicObject> {
+    serde_json::from_str(&object.to_string()).unwrap()
+}
+
+fn list(state: &mut SyncState, kind: &'static Descriptor, objects: Vec<Value>) {
+    state.on_object_event(kind, Event::Init);
+    for object in objects {
+        state.on_object_event(kind, Event::InitApply(decode(object)));
+    }
+    state.on_object_event(kind, Event::InitDone);
 }
 
 /// Simulates a change to a resource by another writer.
@@ -45,7 +60,7 @@ fn mark_written(state: &mut SyncState, revision: u64) {
 async fn reverts_of_conflicting_writer_back_off() {
     let mut state = new_state();
     let object = json!({ "metadata": { "name": "edge" }, "mesh": "default", "spec": {} });
-    state.on_object_event(&MeshGateway::DESCRIPTOR, WatcherEvent::Applied(object));
+    state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
     mark_written(&mut state, 5);
     let mut delays = Vec::new();
     for revision in (6..24).step_by(2) {
@@ -74,7 +89,7 @@ async fn reverts_of_conflicting_writer_back_off() {
 async fn rejected_object_is_retried_when_its_mesh_appears() {
     let mut state = new_state();
     let object = json!({ "metadata": { "name": "edge" }, "mesh": "shop", "spec": {} });
-    state.on_object_event(&MeshGateway::DESCRIPTOR, WatcherEvent::Applied(object));
+    state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
     let id = state.entries.keys().next().unwrap().clone();
     let rejection = ControlPlaneError::from(ClientError::Rejected(Box::new(ProblemDetails {
         status: 404,
@@ -102,11 +117,10 @@ async fn proxy_changes_delay_status_updates_of_served_objects() {
     for (name, served) in [("a", "True"), ("b", "Unknown")] {
         let status = json!({ "conditions": [{ "type": "Served", "status": served }] });
         let object = json!({ "metadata": { "name": name }, "mesh": "default", "status": status });
-        state.on_object_event(&MeshGateway::DESCRIPTOR, WatcherEvent::Applied(object));
+        state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
     }
     let queued = |state: &mut SyncState| {
-        state.queue_all_if_due(Instant::now());
-        let names = std::iter::from_fn(|| state.status_queue.pop(Instant::now()));
+        let names = state.take_stale_statuses(Instant::now()).into_iter();
         names.map(|id| id.2).collect::<Vec<_>>()
     };
     state.on_status_change();
@@ -141,11 +155,11 @@ fn pod_owned_dataplanes_are_ignored() {
         let meta = json!({ "name": "a", "namespace": "sales", "ownerReferences": owners });
         json!({ "metadata": meta, "mesh": "default", "spec": {} })
     };
-    state.on_object_event(kind, WatcherEvent::Applied(dataplane("Machine")));
+    state.on_object_event(kind, Event::Apply(decode(dataplane("Machine"))));
     assert_eq!(state.entries.len(), 1);
-    state.on_object_event(kind, WatcherEvent::Applied(dataplane("Pod")));
+    state.on_object_event(kind, Event::Apply(decode(dataplane("Pod"))));
     assert!(state.entries.is_empty());
-    state.on_object_event(kind, WatcherEvent::Listed(vec![dataplane("Pod")]));
+    list(&mut state, kind, vec![dataplane("Pod")]);
     assert!(state.entries.is_empty());
 }
 
@@ -154,9 +168,9 @@ fn deleted_object_with_unconfirmed_write_triggers_gc() {
     let mut state = new_state();
     let kind = &MeshGateway::DESCRIPTOR;
     let object = json!({ "metadata": { "name": "edge" }, "mesh": "default", "spec": {} });
-    state.on_object_event(kind, WatcherEvent::Applied(object.clone()));
+    state.on_object_event(kind, Event::Apply(decode(object.clone())));
     // The control plane may have stored the object and crashed before responding.
-    state.on_object_event(kind, WatcherEvent::Deleted(object.clone()));
+    state.on_object_event(kind, Event::Delete(decode(object.clone())));
     assert!(
         state.pending_deletes.is_empty(),
         "another owner's resource with the same name must not be deleted"
@@ -167,14 +181,34 @@ fn deleted_object_with_unconfirmed_write_triggers_gc() {
     );
 
     state.gc_pending.clear();
-    state.on_object_event(kind, WatcherEvent::Applied(object.clone()));
+    state.on_object_event(kind, Event::Apply(decode(object.clone())));
     state
         .entries
         .values_mut()
         .for_each(|entry| entry.stored = true);
-    state.on_object_event(kind, WatcherEvent::Deleted(object));
+    state.on_object_event(kind, Event::Delete(decode(object)));
     assert_eq!(
         (state.pending_deletes.len(), state.gc_pending.len()),
         (1, 0)
     );
+}
+
+#[test]
+fn second_list_removes_missing_objects_and_keeps_undecodable_ones() {
+    let (mut state, kind) = (new_state(), &MeshGateway::DESCRIPTOR);
+    let object = |name: &str| json!({ "metadata": { "name": name }, "mesh": "default" });
+    let undecodable = |name: &str| json!({ "metadata": { "name": name, "labels": 1 } });
+    list(
+        &mut state,
+        kind,
+        vec![object("a"), object("b"), object("c")],
+    );
+    let objects = vec![object("a"), undecodable("b"), undecodable("d")];
+    list(&mut state, kind, objects);
+    let names: Vec<_> = state.entries.keys().map(|id| id.2.as_str()).collect();
+    assert_eq!(names, ["a", "b"]);
+    let key = ResourceKey::new(kind.name, "default", "d");
+    assert!(state.is_undecodable(kind, &key), "it is not an orphan");
+    list(&mut state, kind, Vec::new());
+    assert!(state.entries.is_empty() && !state.is_undecodable(kind, &key));
 }

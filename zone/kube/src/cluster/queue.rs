@@ -1,0 +1,169 @@
+//! The queue of the controllers that write to the control plane in batches. `kube`'s `Controller`
+//! reconciles one object at a time, which would cost one commit per object.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::time::Duration;
+
+use futures::channel::mpsc::{UnboundedSender, unbounded};
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt as _, Stream, StreamExt as _};
+use kube::runtime::scheduler::{ScheduleRequest, scheduler};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::ApiError;
+use crate::telemetry::{self, QueueTicket};
+
+/// Maximum number of concurrent Kubernetes writes, and of writes per round. The round limit keeps
+/// them from delaying writes to the control plane.
+pub(crate) const MAX_CONCURRENT_WRITES: usize = 8;
+pub(crate) const MAX_WRITES_PER_ROUND: usize = 64;
+/// Maximum number of waiting events. Their sources pause when it is reached.
+const MAX_EVENTS: usize = 1024;
+/// Delays before retrying a write after a transient error, and after the API server rejected it.
+const TRANSIENT_RETRY_DELAY: Duration = Duration::from_secs(1);
+const REJECTED_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// The work for one round of a controller.
+pub(crate) struct WorkBatch<E, K> {
+    /// All events since the last round, in order.
+    pub(crate) events: Vec<E>,
+    /// Objects that are due for a Kubernetes write.
+    pub(crate) writes: Vec<K>,
+}
+
+/// Collects events of type `E` while the controller is busy, and schedules Kubernetes writes to
+/// objects identified by `K`. Dropping it stops its sources.
+pub(crate) struct BatchQueue<E, K> {
+    controller: &'static str,
+    sources: JoinSet<()>,
+    event_tx: mpsc::Sender<(E, QueueTicket)>,
+    event_rx: mpsc::Receiver<(E, QueueTicket)>,
+    /// Emptied in every round by the scheduler, which keeps one request per object.
+    write_tx: UnboundedSender<ScheduleRequest<K>>,
+    due_writes: BoxStream<'static, Vec<K>>,
+    tickets: HashMap<K, QueueTicket>,
+}
+
+impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> {
+    /// Creates a queue whose metrics are labeled with `controller`.
+    pub(crate) fn new(controller: &'static str) -> Self {
+        let (event_tx, event_rx) = mpsc::channel(MAX_EVENTS);
+        let (write_tx, write_rx) = unbounded();
+        Self {
+            controller,
+            sources: JoinSet::new(),
+            event_tx,
+            event_rx,
+            write_tx,
+            due_writes: (scheduler(write_rx).ready_chunks(MAX_WRITES_PER_ROUND)).boxed(),
+            tickets: HashMap::new(),
+        }
+    }
+
+    /// Returns a callback that queues its argument as an event. It yields `false` once the queue is
+    /// gone.
+    pub(crate) fn sink<T>(
+        &self,
+        to_event: fn(T) -> E,
+    ) -> impl FnMut(T) -> BoxFuture<'static, bool> + Send + use<T, E, K> {
+        let (tx, controller) = (self.event_tx.clone(), self.controller);
+        move |item| {
+            let (tx, event) = (tx.clone(), (to_event(item), QueueTicket::new(controller)));
+            async move { tx.send(event).await.is_ok() }.boxed()
+        }
+    }
+
+    /// Runs a task that passes events to a [`sink`](Self::sink) and never returns.
+    pub(crate) fn spawn(&mut self, source: impl Future<Output = ()> + Send + 'static) {
+        self.sources.spawn(source);
+    }
+
+    /// Queues the events of a stream that never ends.
+    pub(crate) fn add_stream(&mut self, events: impl Stream<Item = E> + Send + 'static) {
+        let sink = self.sink(std::convert::identity);
+        self.spawn(events.all(sink).map(drop));
+    }
+
+    /// Schedules a write behind those that are already due.
+    pub(crate) fn schedule_write(&mut self, object: K) {
+        let ticket = self.tickets.entry(object.clone());
+        ticket.or_insert_with(|| QueueTicket::new(self.controller));
+        self.schedule(object, Duration::ZERO);
+    }
+
+    /// Schedules a failed write again.
+    pub(crate) fn retry_write(&self, object: K, error: &ApiError) {
+        telemetry::record_retry(self.controller);
+        if error.is_permanent() {
+            self.schedule(object, REJECTED_RETRY_DELAY);
+        } else {
+            self.schedule(object, TRANSIENT_RETRY_DELAY);
+        }
+    }
+
+    fn schedule(&self, message: K, delay: Duration) {
+        let run_at = Instant::now() + delay;
+        // Cannot fail, because `self` holds the receiver.
+        let _ = (self.write_tx).unbounded_send(ScheduleRequest { message, run_at });
+    }
+
+    /// Waits for an event, a due write or `deadline`. Returns `None` if a source has exited, which
+    /// only happens because of a bug.
+    pub(crate) async fn next(&mut self, deadline: Option<Instant>) -> Option<WorkBatch<E, K>> {
+        let (mut events, mut writes) = (Vec::new(), None);
+        tokio::select! {
+            biased;
+            Some(_) = self.sources.join_next() => return None,
+            due = self.due_writes.next() => writes = due,
+            event = self.event_rx.recv() => events.extend(event),
+            () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
+        }
+        events.extend(std::iter::from_fn(|| self.event_rx.try_recv().ok()).take(MAX_EVENTS));
+        let writes = writes.unwrap_or_default();
+        for object in &writes {
+            self.tickets.remove(object);
+        }
+        let events = events.into_iter().map(|(event, _)| event).collect();
+        Some(WorkBatch { events, writes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+    use kube::core::Status;
+
+    use super::*;
+
+    fn status_error(code: u16) -> ApiError {
+        kube::Error::Api(Status::failure("no", "").with_code(code).boxed()).into()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_events_form_one_batch_and_an_ended_source_is_noticed() {
+        let mut queue = BatchQueue::<u32, ()>::new("test");
+        queue.add_stream(stream::iter(0..3).chain(stream::pending()));
+        assert_eq!(queue.next(None).await.unwrap().events, [0, 1, 2]);
+        queue.add_stream(stream::empty());
+        assert!(queue.next(None).await.is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_writes_wait_unless_their_object_changes() {
+        let (mut queue, started) = (BatchQueue::<(), _>::new("test"), Instant::now());
+        queue.retry_write("rejected", &status_error(403));
+        queue.retry_write("transient", &status_error(503));
+        queue.retry_write("changed", &status_error(403));
+        queue.schedule_write("changed");
+        queue.schedule_write("changed");
+        for expected in [("changed", 0), ("transient", 1), ("rejected", 60)] {
+            let writes = queue.next(None).await.unwrap().writes;
+            assert_eq!(writes, [expected.0]);
+            assert_eq!(started.elapsed().as_secs(), expected.1);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Applies an instance's Service and Deployment when they differ from what was last applied.
+
+use std::fmt::Debug;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use k8s_openapi::NamespaceResourceScope;
+use kube::api::Patch;
+use kube::core::ObjectMeta;
+use kube::{Api, Client, Resource, ResourceExt as _};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use super::desired::InstanceError;
+use super::spec::GatewayInstance;
+use crate::cluster::{self, ApiError, FIELD_MANAGER, patch_params};
+
+/// Record of an applied object.
+#[derive(Clone, Debug)]
+pub(super) struct AppliedManifest {
+    /// Digest of the applied manifest.
+    digest: u64,
+    uid: Option<String>,
+    /// Version of the object after the apply. A later version means that another writer changed it.
+    version: u64,
+}
+
+/// Why an instance did not reach its desired state.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReconcileError {
+    /// The user has to act, so the cause is reported in the status.
+    #[error("{0:?}")]
+    Reported(InstanceError),
+    /// A request failed that may succeed when it is retried.
+    #[error(transparent)]
+    Transient(ApiError),
+}
+
+impl ReconcileError {
+    /// Classifies the error from writing an object of this kind.
+    pub(super) fn from_write(kind: &'static str, error: ApiError) -> Self {
+        if error.is_permanent() {
+            Self::Reported(InstanceError::ApplyFailed(kind, error.to_string()))
+        } else {
+            Self::Transient(error)
+        }
+    }
+}
+
+/// Applies `object` unless `last` shows that neither it nor the stored object has changed.
+/// `cached` is the metadata of the stored object, if the cache has it and `instance` owns it.
+pub(super) async fn apply_if_changed<K>(
+    client: &Client,
+    instance: &GatewayInstance,
+    object: &K,
+    cached: Option<&ObjectMeta>,
+    last: &mut Option<AppliedManifest>,
+) -> Result<(), ReconcileError>
+where
+    K: k8s_openapi::Resource + Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+    K: Clone + Debug + Serialize + DeserializeOwned,
+{
+    let failed = |error| ReconcileError::from_write(K::KIND, error);
+    let api = Api::<K>::namespaced(client.clone(), instance.namespace());
+    let stored = match cached {
+        Some(cached) => Some(cached.clone()),
+        // The cache may be behind, or the object has another owner.
+        None => {
+            let stored = api.get_metadata_opt(instance.name()).await;
+            let stored = stored.map_err(|error| failed(error.into()))?;
+            stored.map(|stored| stored.metadata)
+        }
+    };
+    let digest = digest(object);
+    if let Some(stored) = &stored {
+        if !instance.owns(stored.owner_references.as_deref().unwrap_or_default()) {
+            // Server-side apply would silently take the object over.
+            return Err(ReconcileError::Reported(InstanceError::NameConflict(
+                K::KIND,
+            )));
+        }
+        if last.as_ref().is_some_and(|last| {
+            last.digest == digest && last.uid == stored.uid && version(stored) <= last.version
+        }) {
+            return Ok(());
+        }
+    }
+    let mut applied = cluster::apply(client, object).await;
+    if stored.is_some() && applied.as_ref().is_err_and(ApiError::is_invalid) {
+        // Another manager's change can make the merged object invalid, e.g. by adding a port with a
+        // duplicate name.
+        overwrite_spec(&api, object).await.map_err(failed)?;
+        applied = cluster::apply(client, object).await;
+    }
+    let applied = applied.map_err(failed)?;
+    *last = Some(AppliedManifest {
+        digest,
+        uid: applied.uid(),
+        version: version(applied.meta()),
+    });
+    Ok(())
+}
+
+/// Returns the generation. A Service has none, so every change to it counts.
+fn version(meta: &ObjectMeta) -> u64 {
+    let resource_version = || meta.resource_version.as_ref()?.parse().ok();
+    let generation = meta.generation.map(i64::unsigned_abs);
+    generation.or_else(resource_version).unwrap_or_default()
+}
+
+/// Replaces the lists in the stored spec with those in `object`, dropping items that other field
+/// managers added.
+///
+/// Server-side apply only merges list items, and the API server may reject the merged result on
+/// every attempt.
+async fn overwrite_spec<K>(api: &Api<K>, object: &K) -> Result<(), ApiError>
+where
+    K: Resource + Clone + Debug + Serialize + DeserializeOwned,
+{
+    let (name, params) = (object.name_any(), patch_params());
+    let spec = Patch::Merge(json!({ "spec": json!(object)["spec"] }));
+    let mut stored = api.patch(&name, &params, &spec).await?;
+    // Remove the managed fields entry of the merge patch. A later apply can only prune fields that
+    // it alone owns.
+    stored.managed_fields_mut().retain(|entry| {
+        entry.manager.as_deref() != Some(FIELD_MANAGER)
+            || entry.operation.as_deref() == Some("Apply")
+    });
+    let metadata = ObjectMeta {
+        resource_version: stored.resource_version(),
+        managed_fields: stored.meta_mut().managed_fields.take(),
+        ..ObjectMeta::default()
+    };
+    let fields = Patch::Merge(json!({ "metadata": metadata }));
+    api.patch(&name, &params, &fields).await?;
+    Ok(())
+}
+
+fn digest(object: &impl Serialize) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    serde_json::to_string(object)
+        .unwrap_or_default()
+        .hash(&mut hasher);
+    hasher.finish()
+}
