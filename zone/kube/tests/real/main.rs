@@ -12,3 +12,4 @@ mod instances;
 mod pods;
 mod readiness;
 mod resource_sync;
+mod webhooks;
