@@ -7,7 +7,6 @@
 //! The CLI has no validation rules of its own: `torii_resource` and the control planes validate
 //! resources. Data goes to standard output and everything else to standard error.
 
-mod allocator;
 mod args;
 mod argv;
 mod commands;

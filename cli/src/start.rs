@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
-use crate::allocator;
 use crate::args::{Command, Torii};
 use crate::argv::normalize;
 use crate::error::{Exit, Failure};
@@ -41,8 +40,8 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
         return Err(exec.run());
     }
     if matches!(command, Command::Zone(_) | Command::Global(_)) {
-        // This must run before any large allocation.
-        allocator::reexec_with_small_footprint();
+        // Not for the agent, because Envoy would inherit the setting.
+        torii_runtime::memory::disable_huge_pages();
     }
     // An error means that a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
