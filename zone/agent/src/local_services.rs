@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::net::TcpSocket;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use torii_dns::{DnsServer, DnsSources, DnsTable, Suffix};
 use torii_transparent_proxy::{Heartbeat, RulesPresence, name_servers};
 
-use super::dns_table::{DnsTableHint, watch_dns_table};
+use super::dns_table::{MAX_WAITING_QUERIES, watch_dns_table};
 
 /// Interval between checks of whether Envoy is listening yet.
 const LISTENER_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -28,8 +28,6 @@ pub(crate) struct LocalServicesConfig {
     pub(crate) suffix: Suffix,
     /// Unix socket on which Envoy serves the DNS table.
     pub(crate) table_socket: PathBuf,
-    /// Signals that the DNS table is about to change.
-    pub(crate) table_hint: Arc<DnsTableHint>,
     /// Envoy's port for redirected outbound traffic, or `None` if applications use explicit
     /// outbounds.
     pub(crate) outbound_port: Option<u16>,
@@ -66,20 +64,23 @@ impl LocalServices {
         });
         let (mut served, mut table_poller) = (None, None);
         if let Some(server) = config.server {
-            let (fetched, fetched_rx) = watch::channel(None);
+            let (refresh, refresh_requests) = mpsc::channel(MAX_WAITING_QUERIES);
             let (served_tx, table) = watch::channel(None);
             served = Some(table.clone());
             if config.outbound_port.is_some() {
                 tasks.spawn(warn_about_uncovered_vips(table.clone()));
             }
+            let sidecar = heartbeater.clone();
             table_poller = Some(tasks.spawn(watch_dns_table(
                 config.table_socket,
-                fetched,
-                config.table_hint,
+                served_tx,
+                refresh_requests,
+                // Answer with VIPs only once applications can connect to them.
+                async move { sidecar.wait_for_listener().await },
             )));
-            tasks.spawn(heartbeater.clone().publish_table(fetched_rx, served_tx));
             tasks.spawn(server.serve(DnsSources {
                 table,
+                refresh,
                 servers: heartbeater.resolvers.subscribe(),
                 suffix: config.suffix,
                 is_reachable: is_vip_routable,
@@ -172,22 +173,6 @@ impl Heartbeater {
                 self.log_status(status);
             }
             tokio::time::sleep(Heartbeat::INTERVAL).await;
-        }
-    }
-
-    /// Publishes Envoy's DNS table to the DNS server, starting only once applications can connect
-    /// to the VIPs in it.
-    async fn publish_table(
-        self: Arc<Self>,
-        mut fetched: SharedDnsTable,
-        served: watch::Sender<Option<Arc<DnsTable>>>,
-    ) {
-        while fetched.changed().await.is_ok() {
-            let table = fetched.borrow_and_update().clone();
-            if served.borrow().is_none() {
-                self.wait_for_listener().await;
-            }
-            served.send_replace(table);
         }
     }
 
@@ -368,7 +353,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn dns_table_is_published_once_envoy_listens() {
+    async fn wait_for_listener_returns_once_envoy_listens() {
         let (envoy, port) = bound();
         let heartbeater = Arc::new(Heartbeater {
             heartbeat: Mutex::new(None),
@@ -377,16 +362,11 @@ mod tests {
             outbound_port: Some(port),
             inbound_port: None,
         });
-        let (fetched, fetched_rx) = watch::channel(None);
-        let (served_tx, mut table) = watch::channel(None);
-        let publisher = tokio::spawn(heartbeater.publish_table(fetched_rx, served_tx));
-        fetched.send_replace(Some(Arc::default()));
+        let waiting = tokio::spawn(async move { heartbeater.wait_for_listener().await });
         tokio::task::yield_now().await;
-        assert!(table.borrow().is_none(), "Envoy is not listening yet");
+        assert!(!waiting.is_finished(), "Envoy is not listening yet");
         let _envoy = envoy.listen(1).unwrap();
-        table.changed().await.unwrap();
-        drop(fetched);
-        publisher.await.unwrap();
+        waiting.await.unwrap();
     }
 
     #[tokio::test]
@@ -395,7 +375,6 @@ mod tests {
             server: Some(DnsServer::bind(0).await.unwrap()),
             suffix: Suffix::default(),
             table_socket: PathBuf::from("/nowhere/names.sock"),
-            table_hint: Arc::default(),
             outbound_port: None,
             inbound_port: None,
         });

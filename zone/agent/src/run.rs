@@ -161,7 +161,6 @@ impl AgentFlags {
                 server: dns_server,
                 suffix: self.dns_authoritative_suffix.clone().unwrap_or_default(),
                 table_socket: sockets.dns_socket(),
-                table_hint: xds_proxy.table_hint(),
                 outbound_port: proxy.outbound_port,
                 inbound_port: proxy.inbound_port,
             })

@@ -33,7 +33,6 @@ use torii_auth::token;
 use torii_client::context::RedactedString;
 use torii_client::{ClientError, root_cause, tls_config};
 
-use super::dns_table::DnsTableHint;
 use super::{EndpointFailures, EnvoyAdmin};
 
 use body::{RequestStream, ResponseStream};
@@ -51,7 +50,6 @@ const UNAVAILABLE: &str = "14";
 #[derive(Debug)]
 pub(crate) struct XdsProxy {
     shutdown: CancellationToken,
-    table_hint: Arc<DnsTableHint>,
     _server: JoinSet<()>,
 }
 
@@ -71,7 +69,6 @@ struct StreamForwarder {
     failures: Arc<tokio::sync::Mutex<EndpointFailures>>,
     /// The last logged error, to avoid repeating it. Empty while the zone serves the proxy.
     last_error: Arc<Mutex<String>>,
-    table_hint: Arc<DnsTableHint>,
 }
 
 impl XdsProxy {
@@ -102,7 +99,7 @@ impl XdsProxy {
             .http2_keep_alive_interval(PING_INTERVAL)
             .http2_keep_alive_timeout(PING_TIMEOUT)
             .build(connector);
-        let (shutdown, table_hint) = (CancellationToken::new(), Arc::<DnsTableHint>::default());
+        let shutdown = CancellationToken::new();
         let forwarder = Arc::new(StreamForwarder {
             client,
             zone: zone.clone(),
@@ -111,21 +108,14 @@ impl XdsProxy {
             shutdown: shutdown.clone(),
             failures: Arc::new(tokio::sync::Mutex::new(EndpointFailures::new(admin))),
             last_error: Arc::default(),
-            table_hint: table_hint.clone(),
         });
         let listener = UnixListener::bind(socket)?;
         let mut server = JoinSet::new();
         server.spawn(accept(listener, forwarder));
         Ok(Self {
             shutdown,
-            table_hint,
             _server: server,
         })
-    }
-
-    /// Returns the DNS table change hints observed in the streams.
-    pub(crate) fn table_hint(&self) -> Arc<DnsTableHint> {
-        self.table_hint.clone()
     }
 
     /// Closes the streams gracefully, which makes the zone deregister the proxy, and rejects new
@@ -197,13 +187,8 @@ impl StreamForwarder {
                     self.last_error().clear();
                     tracing::info!("connected to the zone");
                 }
-                response.map(|body| {
-                    Either::Left(ResponseStream::new(
-                        body,
-                        self.last_error.clone(),
-                        self.table_hint.clone(),
-                    ))
-                })
+                response
+                    .map(|body| Either::Left(ResponseStream::new(body, self.last_error.clone())))
             }
             Err(error) => self.fail(&root_cause(&error)),
         }
@@ -212,7 +197,7 @@ impl StreamForwarder {
     /// Readdresses the request to the zone and adds the current token.
     fn to_upstream(&self, request: Request<Incoming>) -> Result<Request<UpstreamBody>, String> {
         let (mut head, body) = request.into_parts();
-        let body = RequestStream::new(body, self.shutdown.clone(), self.table_hint.clone());
+        let body = RequestStream::new(body, self.shutdown.clone());
         let body = if head.uri.path() == load_reports::PATH {
             Either::Right(EnrichedLoadReports::new(body, self.failures.clone()))
         } else {
@@ -287,16 +272,8 @@ fn log_grpc_error(last_error: &Mutex<String>, headers: &HeaderMap) -> bool {
 
 /// Decodes a percent-encoded `grpc-message` and escapes it for logging.
 fn decode_grpc_message(message: &[u8]) -> String {
-    let mut bytes = Vec::with_capacity(message.len());
-    let mut rest = message;
-    while let Some((first, after)) = rest.split_first() {
-        let code = after.get(..2).filter(|_| *first == b'%');
-        let code =
-            code.and_then(|code| u8::from_str_radix(std::str::from_utf8(code).ok()?, 16).ok());
-        bytes.push(code.unwrap_or(*first));
-        rest = if code.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).escape_debug().to_string()
+    let message = percent_encoding::percent_decode(message).decode_utf8_lossy();
+    message.escape_debug().to_string()
 }
 
 /// Returns a gRPC `UNAVAILABLE` response, which Envoy retries.

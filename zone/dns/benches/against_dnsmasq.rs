@@ -119,6 +119,7 @@ fn serve() -> Result<(), Box<dyn Error>> {
         server
             .serve(DnsSources {
                 table,
+                refresh: tokio::sync::mpsc::channel(1).0,
                 servers,
                 suffix,
                 is_reachable: |_| true,

@@ -70,6 +70,16 @@ pub(crate) fn handle_query(
     QueryAction::Answer(answer.finish(max_size))
 }
 
+/// Returns whether `packet` is a query for a hostname under `suffix` that is not in `table`.
+pub(crate) fn is_table_miss(packet: &[u8], table: &DnsTable, suffix: &Suffix) -> bool {
+    is_query(packet)
+        && DnsQuestion::parse(packet).is_some_and(|question| {
+            let name = question.name();
+            suffix.name.as_ref().is_some_and(|zone| zone.zone_of(name))
+                && table.addresses(name).is_none()
+        })
+}
+
 /// Returns a replacement for an upstream `answer` that contains only a CNAME to a mesh hostname, as
 /// Kubernetes returns for ExternalName Services. Returns `None` if the answer should be relayed
 /// unchanged.

@@ -12,5 +12,5 @@ mod table;
 mod upstream;
 mod wire;
 
-pub use server::{DnsServer, DnsSources};
+pub use server::{DnsRefreshRequest, DnsServer, DnsSources};
 pub use table::{DnsTable, DnsTableError, Suffix};

@@ -1,22 +1,18 @@
 //! UDP and TCP listeners of the DNS proxy.
 
-mod batch;
-
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-use crate::handler::{DnsTransport, QueryAction, handle_query, resolve_mesh_cname};
+use crate::handler::{DnsTransport, QueryAction, handle_query, is_table_miss, resolve_mesh_cname};
 use crate::upstream::{QueryPermit, UpstreamResolvers, read_message, write_message};
 use crate::wire::servfail;
 use crate::{DnsTable, Suffix};
-
-use batch::ResponseBatch;
 
 /// Receive buffer size in bytes. Enough for any query, because a name has at most 255 bytes.
 const MAX_QUERY_BYTES: usize = 4096;
@@ -24,12 +20,21 @@ const MAX_QUERY_BYTES: usize = 4096;
 const MAX_TCP_CONNECTIONS: usize = 128;
 /// Idle timeout of a TCP connection.
 const TCP_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time that a query waits for the table to be refreshed.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// A request to refresh the table, on behalf of one query. Drop it once the table is up to date.
+pub type DnsRefreshRequest = oneshot::Sender<()>;
 
 /// Inputs of the server. The watched values can change while it runs.
 #[derive(Debug)]
 pub struct DnsSources {
     /// The table of mesh hostnames, or `None` until the zone has sent one.
     pub table: watch::Receiver<Option<Arc<DnsTable>>>,
+    /// Receives a request for each query under `suffix` whose hostname is not in the table. The
+    /// query waits for the refresh, because clients cache a negative answer. If the channel is full
+    /// or closed, the query is answered from the current table.
+    pub refresh: mpsc::Sender<DnsRefreshRequest>,
     /// The host's upstream resolvers.
     pub servers: watch::Receiver<Vec<SocketAddr>>,
     /// The DNS suffix of mesh hostnames.
@@ -48,6 +53,7 @@ pub struct DnsServer {
 
 struct Resolver {
     table: watch::Receiver<Option<Arc<DnsTable>>>,
+    refresh: mpsc::Sender<DnsRefreshRequest>,
     suffix: Suffix,
     is_reachable: fn(Ipv6Addr) -> bool,
     upstream: UpstreamResolvers,
@@ -98,6 +104,7 @@ impl DnsServer {
         let local_addresses = local_addresses.collect();
         let resolver = Arc::new(Resolver {
             table: sources.table,
+            refresh: sources.refresh,
             suffix: sources.suffix,
             is_reachable: sources.is_reachable,
             upstream: UpstreamResolvers::new(sources.servers, local_addresses),
@@ -114,6 +121,30 @@ impl DnsServer {
 }
 
 impl Resolver {
+    /// Requests a refresh if the query misses the table. Returns a future that waits for it.
+    fn refresh_on_miss(&self, packet: &[u8]) -> Option<impl Future<Output = ()> + use<>> {
+        if !is_table_miss(packet, self.table.borrow().as_deref()?, &self.suffix) {
+            return None;
+        }
+        let (request, refreshed) = oneshot::channel();
+        self.refresh.try_send(request).ok()?;
+        Some(async {
+            let _ = tokio::time::timeout(REFRESH_TIMEOUT, refreshed).await;
+        })
+    }
+
+    /// Returns the response to a packet, or `None` if it is not a query.
+    async fn answer(&self, packet: &[u8], transport: DnsTransport) -> Option<Vec<u8>> {
+        match self.handle(packet, transport) {
+            QueryAction::Answer(answer) => Some(answer),
+            QueryAction::Ignore => None,
+            QueryAction::Forward => Some(match self.upstream.try_acquire() {
+                Some(permit) => self.forward(packet, transport, &permit).await,
+                None => servfail(packet),
+            }),
+        }
+    }
+
     fn handle(&self, packet: &[u8], transport: DnsTransport) -> QueryAction {
         let table = self.table.borrow();
         handle_query(
@@ -147,45 +178,47 @@ impl Resolver {
 
 async fn serve_udp(socket: Arc<UdpSocket>, resolver: Arc<Resolver>) {
     let mut buffer = vec![0; MAX_QUERY_BYTES];
-    let mut forwards = JoinSet::new();
-    let mut answers = ResponseBatch::default();
+    let mut pending = JoinSet::new();
     loop {
-        let mut next = socket.recv_from(&mut buffer).await;
-        while forwards.try_join_next().is_some() {}
-        // Batch only the queries that have already arrived, so that batching adds no delay.
-        for batch_len in 1.. {
-            let (length, from) = match next {
-                Ok(received) => received,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                Err(error) => {
-                    tracing::warn!(%error, "failed to receive DNS query");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                    break;
+        let received = socket.recv_from(&mut buffer).await;
+        while pending.try_join_next().is_some() {}
+        match received {
+            Ok((length, from)) => {
+                let packet = &buffer[..length];
+                if let Some(answer) =
+                    handle_datagram(packet, from, &socket, &resolver, &mut pending)
+                {
+                    // A send error means that the client is no longer waiting.
+                    let _ = socket.send_to(&answer, from).await;
                 }
-            };
-            if let Some(answer) =
-                handle_datagram(&buffer[..length], from, &socket, &resolver, &mut forwards)
-            {
-                answers.push(from, answer);
             }
-            if batch_len == ResponseBatch::MAX_LEN {
-                break;
+            Err(error) => {
+                tracing::warn!(%error, "failed to receive DNS query");
+                tokio::time::sleep(Duration::from_millis(100)).await;
             }
-            next = socket.try_recv_from(&mut buffer);
         }
-        answers.send(&socket).await;
     }
 }
 
 /// Returns the response to a datagram if it is available immediately. Otherwise spawns a task in
-/// `forwards` that forwards the query and sends the response.
+/// `pending` that waits for a refresh or an upstream resolver and sends the response.
 fn handle_datagram(
     packet: &[u8],
     from: SocketAddr,
     socket: &Arc<UdpSocket>,
     resolver: &Arc<Resolver>,
-    forwards: &mut JoinSet<()>,
+    pending: &mut JoinSet<()>,
 ) -> Option<Vec<u8>> {
+    if let Some(refreshed) = resolver.refresh_on_miss(packet) {
+        let (packet, socket, resolver) = (packet.to_vec(), socket.clone(), resolver.clone());
+        pending.spawn(async move {
+            refreshed.await;
+            if let Some(answer) = resolver.answer(&packet, DnsTransport::Udp).await {
+                let _ = socket.send_to(&answer, from).await;
+            }
+        });
+        return None;
+    }
     match resolver.handle(packet, DnsTransport::Udp) {
         QueryAction::Answer(answer) => return Some(answer),
         QueryAction::Ignore => return None,
@@ -195,9 +228,8 @@ fn handle_datagram(
         return Some(servfail(packet));
     };
     let (packet, socket, resolver) = (packet.to_vec(), socket.clone(), resolver.clone());
-    forwards.spawn(async move {
+    pending.spawn(async move {
         let answer = resolver.forward(&packet, DnsTransport::Udp, &permit).await;
-        // A send error means that the client is no longer waiting.
         let _ = socket.send_to(&answer, from).await;
     });
     None
@@ -230,13 +262,11 @@ async fn serve_tcp(listener: TcpListener, resolver: Arc<Resolver>) {
 async fn serve_connection(mut stream: TcpStream, resolver: &Resolver) -> io::Result<()> {
     loop {
         let packet = tokio::time::timeout(TCP_IDLE_TIMEOUT, read_message(&mut stream)).await??;
-        let answer = match resolver.handle(&packet, DnsTransport::Tcp) {
-            QueryAction::Answer(answer) => answer,
-            QueryAction::Ignore => return Ok(()),
-            QueryAction::Forward => match resolver.upstream.try_acquire() {
-                Some(permit) => resolver.forward(&packet, DnsTransport::Tcp, &permit).await,
-                None => servfail(&packet),
-            },
+        if let Some(refreshed) = resolver.refresh_on_miss(&packet) {
+            refreshed.await;
+        }
+        let Some(answer) = resolver.answer(&packet, DnsTransport::Tcp).await else {
+            return Ok(());
         };
         tokio::time::timeout(TCP_IDLE_TIMEOUT, write_message(&mut stream, &answer)).await??;
     }

@@ -1,9 +1,13 @@
-//! Tests DNS table polling against a real Envoy.
+//! Tests DNS table polling against a real Envoy, and against a server that counts the polls.
 
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value, json};
+use tokio::net::UnixListener;
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::*;
 use torii_runtime::process::Child;
@@ -73,7 +77,13 @@ async fn table_tracks_envoy_and_survives_its_exit() {
     // Polling may start before Envoy does.
     let (sender, mut tables) = watch::channel(None);
     let mut poller = JoinSet::new();
-    poller.spawn(watch_dns_table(path("names.sock"), sender, Arc::default()));
+    let requests = mpsc::channel(1).1;
+    poller.spawn(watch_dns_table(
+        path("names.sock"),
+        sender,
+        requests,
+        async {},
+    ));
     let mut envoy = Child::spawn(command).await.unwrap();
     let mut wait_for = async |count: usize| {
         let updated = tables.wait_for(|names: &Option<Arc<DnsTable>>| {
@@ -95,4 +105,65 @@ async fn table_tracks_envoy_and_survives_its_exit() {
     assert!(fetch_table(&socket, None).await.is_err());
     assert!(poller.try_join_next().is_none());
     wait_for(501).await;
+}
+
+/// Serves an empty table on `socket`. Returns the number of polls so far.
+fn count_polls(socket: &Path) -> Arc<AtomicU32> {
+    let polls = Arc::new(AtomicU32::new(0));
+    let counter = polls.clone();
+    let router = axum::Router::new().fallback(move || {
+        counter.fetch_add(1, Ordering::SeqCst);
+        async { r#"{"records":[]}"# }
+    });
+    tokio::spawn(axum::serve(UnixListener::bind(socket).unwrap(), router).into_future());
+    polls
+}
+
+#[tokio::test]
+async fn refresh_requests_share_polls_at_limited_rate() {
+    const ROUNDS: u32 = 10;
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("names.sock");
+    let polls = count_polls(&socket);
+    let (sender, mut tables) = watch::channel(None);
+    let (refresh, requests) = mpsc::channel(MAX_WAITING_QUERIES);
+    let started = Instant::now();
+    tokio::spawn(watch_dns_table(socket, sender, requests, async {}));
+    tables.changed().await.unwrap();
+    for _ in 0..ROUNDS {
+        let before = polls.load(Ordering::SeqCst);
+        let request = |_| {
+            let (request, refreshed) = oneshot::channel();
+            refresh.try_send(request).unwrap();
+            refreshed
+        };
+        for refreshed in (0..MAX_WAITING_QUERIES).map(request).collect::<Vec<_>>() {
+            let _ = refreshed.await;
+            assert!(
+                polls.load(Ordering::SeqCst) > before,
+                "released before a poll"
+            );
+        }
+    }
+    let (polls, elapsed) = (polls.load(Ordering::SeqCst), started.elapsed());
+    assert!(polls <= 2 * ROUNDS, "{polls} polls");
+    assert!(elapsed >= MIN_POLL_INTERVAL * ROUNDS, "{elapsed:?}");
+    assert!(elapsed < POLL_INTERVAL * ROUNDS, "{elapsed:?}");
+}
+
+#[tokio::test]
+async fn first_table_is_held_back_until_proxy_is_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("names.sock");
+    count_polls(&socket);
+    let (sender, mut tables) = watch::channel(None);
+    let ((fetched_tx, fetched), (ready_tx, ready)) = (oneshot::channel(), oneshot::channel());
+    tokio::spawn(watch_dns_table(socket, sender, mpsc::channel(1).1, async {
+        fetched_tx.send(()).unwrap();
+        ready.await.unwrap()
+    }));
+    fetched.await.unwrap();
+    assert!(tables.borrow().is_none());
+    ready_tx.send(()).unwrap();
+    tables.wait_for(Option::is_some).await.unwrap();
 }

@@ -9,7 +9,6 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::log_grpc_error;
-use crate::dns_table::DnsTableHint;
 
 /// Body of a stream to the zone.
 ///
@@ -18,19 +17,13 @@ use crate::dns_table::DnsTableHint;
 pub(super) struct RequestStream {
     body: Incoming,
     shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
-    table_hint: Arc<DnsTableHint>,
 }
 
 impl RequestStream {
-    pub(super) fn new(
-        body: Incoming,
-        shutdown: CancellationToken,
-        table_hint: Arc<DnsTableHint>,
-    ) -> Self {
+    pub(super) fn new(body: Incoming, shutdown: CancellationToken) -> Self {
         Self {
             body,
             shutdown: Box::pin(shutdown.cancelled_owned()),
-            table_hint,
         }
     }
 }
@@ -47,11 +40,7 @@ impl Body for RequestStream {
             return Poll::Ready(None);
         }
         match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-            Some(Ok(frame)) => {
-                self.table_hint
-                    .on_envoy_data(frame.data_ref().map_or(&[], |data| data));
-                Poll::Ready(Some(Ok(frame)))
-            }
+            Some(Ok(frame)) => Poll::Ready(Some(Ok(frame))),
             // hyper also reports a cancelled stream or a closed connection as the end of the body.
             None if self.body.is_end_stream() => Poll::Ready(None),
             None | Some(Err(_)) => Poll::Ready(Some(Err(StreamAborted))),
@@ -69,20 +58,11 @@ pub(super) struct StreamAborted;
 pub(super) struct ResponseStream {
     body: Incoming,
     last_error: Arc<Mutex<String>>,
-    table_hint: Arc<DnsTableHint>,
 }
 
 impl ResponseStream {
-    pub(super) fn new(
-        body: Incoming,
-        last_error: Arc<Mutex<String>>,
-        table_hint: Arc<DnsTableHint>,
-    ) -> Self {
-        Self {
-            body,
-            last_error,
-            table_hint,
-        }
+    pub(super) fn new(body: Incoming, last_error: Arc<Mutex<String>>) -> Self {
+        Self { body, last_error }
     }
 }
 
@@ -95,15 +75,10 @@ impl Body for ResponseStream {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         let polled = Pin::new(&mut self.body).poll_frame(context);
-        if let Poll::Ready(Some(Ok(frame))) = &polled {
-            match frame.trailers_ref() {
-                Some(trailers) => {
-                    log_grpc_error(&self.last_error, trailers);
-                }
-                None => self
-                    .table_hint
-                    .on_zone_data(frame.data_ref().map_or(&[], |data| data)),
-            }
+        if let Poll::Ready(Some(Ok(frame))) = &polled
+            && let Some(trailers) = frame.trailers_ref()
+        {
+            log_grpc_error(&self.last_error, trailers);
         }
         polled
     }

@@ -3,7 +3,6 @@
 
 use simple_dns::rdata::{A, RData};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, QTYPE, Question, RCODE, ResourceRecord, TYPE};
-use tokio::sync::mpsc;
 
 use super::*;
 
@@ -13,6 +12,7 @@ const LOOPBACK: &str = "127.0.0.1";
 struct Fixture {
     port: u16,
     table_tx: watch::Sender<Option<Arc<DnsTable>>>,
+    refreshes: mpsc::Receiver<DnsRefreshRequest>,
     servers: watch::Sender<Vec<SocketAddr>>,
     _task: JoinSet<()>,
 }
@@ -29,9 +29,11 @@ async fn start_server(servers: Vec<SocketAddr>) -> Fixture {
         DnsTable::parse(br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2"]}]}"#).unwrap();
     let (table_tx, table_rx) = watch::channel(Some(Arc::new(table)));
     let (servers, servers_rx) = watch::channel(servers);
+    let (refresh, refreshes) = mpsc::channel(1);
     let mut task = JoinSet::new();
     task.spawn(server.serve(DnsSources {
         table: table_rx,
+        refresh,
         servers: servers_rx,
         suffix: Suffix::default(),
         is_reachable: |_| true,
@@ -39,6 +41,7 @@ async fn start_server(servers: Vec<SocketAddr>) -> Fixture {
     Fixture {
         port,
         table_tx,
+        refreshes,
         servers,
         _task: task,
     }
@@ -242,6 +245,42 @@ async fn table_updates_apply_while_running() {
         query_udp(LOOPBACK, fixture.port, &build_query("backend.mesh.")).await,
         "240.0.0.9"
     );
+}
+
+#[tokio::test]
+async fn unknown_mesh_hostname_is_answered_from_refreshed_table() {
+    let mut fixture = start_server(Vec::new()).await;
+    for (name, over_tcp) in [("udp.mesh", false), ("tcp.mesh", true)] {
+        let (port, query) = (fixture.port, build_query(name));
+        let client = async {
+            match over_tcp {
+                true => query_tcp(port, &query).await,
+                false => query_udp(LOOPBACK, port, &query).await,
+            }
+        };
+        let refresh = async {
+            let _request = fixture.refreshes.recv().await.unwrap();
+            let table = format!(r#"{{"records":[{{"name":"{name}","ips":["240.0.0.7"]}}]}}"#);
+            let table = DnsTable::parse(table.as_bytes()).unwrap();
+            fixture.table_tx.send_replace(Some(Arc::new(table)));
+        };
+        assert_eq!(tokio::join!(client, refresh).0, "240.0.0.7", "{name}");
+    }
+}
+
+#[tokio::test]
+async fn only_unknown_mesh_hostnames_request_refresh_and_do_not_depend_on_it() {
+    let (public, _queries) = fake_upstream(Behavior::NxDomain).await;
+    let fixture = start_server(vec![public]).await;
+    for name in ["backend.mesh", "example.com"] {
+        query_udp(LOOPBACK, fixture.port, &build_query(name)).await;
+        assert!(fixture.refreshes.is_empty(), "{name}");
+    }
+    // No refresh happens. The first query times out, and the second finds the channel full.
+    for _ in 0..2 {
+        let answer = query_udp(LOOPBACK, fixture.port, &build_query("unknown.mesh")).await;
+        assert_eq!((answer.as_str(), fixture.refreshes.len()), ("NameError", 1));
+    }
 }
 
 #[tokio::test]
