@@ -2,7 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 /// Connection flags that may precede the subcommand, as in other tools. Each takes a value.
 const CONNECTION_FLAGS: [&str; 6] = [
@@ -47,8 +47,10 @@ fn is_connection_flag(argument: &OsStr) -> bool {
 fn join_wait_duration(arguments: &[OsString]) -> Vec<OsString> {
     let mut joined: Vec<OsString> = Vec::with_capacity(arguments.len());
     for argument in arguments {
+        // A number without a unit can be a resource name, as in `delete mesh --wait 404`.
         let duration = argument
             .to_str()
+            .filter(|text| text.ends_with(char::is_alphabetic))
             .filter(|text| text.parse::<DurationArg>().is_ok());
         match (joined.last_mut(), duration) {
             (Some(wait), Some(duration)) if wait == "--wait" => {
@@ -78,6 +80,11 @@ mod tests {
                 "torii demo-app --address https://a -- --context x",
             ),
             ("torii apply -f a --wait 30s", "torii apply -f a --wait=30s"),
+            ("torii apply a --wait 1.5m", "torii apply a --wait=1.5m"),
+            (
+                "torii delete mesh --wait 404",
+                "torii delete mesh --wait 404",
+            ),
             ("torii apply --wait -f a", "torii apply --wait -f a"),
             ("torii apply --wait a.yaml", "torii apply --wait a.yaml"),
             ("torii status --context east", "torii status --context east"),

@@ -12,6 +12,7 @@ use clap::Args;
 use serde::Deserialize;
 
 use torii_auth::tls::{TlsError, check_name};
+use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
 
 use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
@@ -43,12 +44,7 @@ pub struct GlobalFlags {
     pub dir: Option<PathBuf>,
     /// Address of a node in the cluster to join. Requires --token-file. Only needed on the first
     /// start
-    #[arg(
-        long,
-        env = "TORII_GLOBAL_JOIN",
-        value_name = "HOST[:PORT]",
-        requires = "token_file"
-    )]
+    #[arg(long, env = "TORII_GLOBAL_JOIN", value_name = "HOST[:PORT]")]
     pub join: Option<String>,
     /// File with the join token that `torii global members add` issued for this node
     #[arg(long, env = "TORII_GLOBAL_TOKEN_FILE", value_name = "FILE")]
@@ -93,10 +89,18 @@ pub struct GlobalFlags {
     pub history_size: Option<usize>,
     /// Maximum age of past revisions, e.g. 720h [default: none]
     #[arg(long, env = "TORII_GLOBAL_HISTORY_AGE", value_name = "DURATION")]
-    pub history_age: Option<String>,
-    /// Also serve the REST API without TLS on 127.0.0.1:5681. Requests still need a token
-    #[arg(long, env = "TORII_GLOBAL_HTTP")]
-    pub http: bool,
+    pub history_age: Option<DurationArg>,
+    /// Also serve the REST API without TLS on 127.0.0.1:5681. Requests still need a token [default:
+    /// false]
+    #[arg(
+        long,
+        env = "TORII_GLOBAL_HTTP",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub http: Option<bool>,
     /// Accept this zone without a token from the given addresses (repeatable), for Kuma zones up to
     /// 2.14, which send none. Any client at these addresses that uses the zone's name receives the
     /// private keys of all meshes. Without a CIDR, only this host is allowed
@@ -180,9 +184,6 @@ pub enum GlobalConfigError {
     /// Invalid `--san` value.
     #[error("--san: {0}")]
     San(#[from] TlsError),
-    /// Invalid `--history-age` value.
-    #[error("--history-age: {0}")]
-    Age(String),
 }
 
 impl GlobalFlags {
@@ -201,17 +202,13 @@ impl GlobalFlags {
                 None => settings::default_data_dir("global").ok_or(GlobalConfigError::NoHome)?,
             },
         };
-        let mut san = settings::flags_or_file(self.san, file.san);
-        // An empty environment variable yields one empty name.
-        san.retain(|name| !name.is_empty());
+        let san = settings::flags_or_file(self.san, file.san);
         san.iter().try_for_each(|name| check_name(name))?;
-        let age = self.history_age.or(file.history_age);
-        let age = age.map(|age| torii_auth::duration::parse(&age)).transpose();
         let size = self.history_size.or(file.history_size);
         let history = HistoryLimits {
             revisions: self.history_revisions.or(file.history_revisions),
             bytes: size.map(|size| size.saturating_mul(1 << 20)),
-            age: age.map_err(|error| GlobalConfigError::Age(error.to_string()))?,
+            age: self.history_age.or(file.history_age).map(|age| age.0),
         };
         Ok(GlobalConfig {
             history,
@@ -229,7 +226,7 @@ impl GlobalFlags {
                 .or(file.diagnostics_port)
                 .unwrap_or(DIAGNOSTICS_PORT),
             diagnostics_address: self.diagnostics_address.or(file.diagnostics_address),
-            http: self.http || file.http,
+            http: self.http.or(file.http).unwrap_or(false),
             unauthenticated_zones: ZoneAllowlist::parse(&settings::flags_or_file(
                 self.kds_unauthenticated_zone,
                 file.kds_unauthenticated_zone,
@@ -275,7 +272,7 @@ mod tests {
             .nth(1)
             .and_then(|rest| rest.split(' ').next());
         let flags = GlobalFlags {
-            history_age: example.map(str::to_owned),
+            history_age: example.map(|example| example.parse().unwrap()),
             data_dir: Some("data".into()),
             ..GlobalFlags::default()
         };
@@ -301,7 +298,7 @@ mod tests {
                 "{error}"
             );
         }
-        // An empty environment variable means no SANs.
+        // An empty flag means no SANs.
         assert_eq!(resolved("").unwrap().san, Vec::<String>::new());
         assert_eq!(resolved("a.test,10.0.0.1,").unwrap().san.len(), 2);
     }

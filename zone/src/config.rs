@@ -12,7 +12,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::Deserialize;
 
-use torii_runtime::duration::DurationOrSeconds;
+use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
 use torii_vip::{VipCidrError, VipCidrs};
 
@@ -84,11 +84,18 @@ pub struct ZoneFlags {
     /// IP address for the diagnostics port [default: loopback]
     #[arg(long, env = "TORII_ZONE_DIAGNOSTICS_ADDRESS", value_name = "IP")]
     pub diagnostics_address: Option<IpAddr>,
-    /// Also serve the REST API without TLS on 127.0.0.1:5681. A token is still required
-    #[arg(long, env = "TORII_ZONE_HTTP")]
-    pub http: bool,
-    /// Maximum time that a route update waits for its new clusters to warm in Envoy. A bare number
-    /// is seconds [default: 2s]
+    /// Also serve the REST API without TLS on 127.0.0.1:5681. A token is still required [default:
+    /// false]
+    #[arg(
+        long,
+        env = "TORII_ZONE_HTTP",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub http: Option<bool>,
+    /// Maximum time that a route update waits for its new clusters to warm in Envoy [default: 2s]
     #[arg(
         long,
         alias = "warming-seconds",
@@ -96,9 +103,9 @@ pub struct ZoneFlags {
         value_name = "DURATION"
     )]
     #[serde(alias = "warming-seconds")]
-    pub warming_timeout: Option<DurationOrSeconds>,
-    /// Grace period after a self-registered proxy disconnects before it is deregistered. A bare
-    /// number is seconds [default: 10s]
+    pub warming_timeout: Option<DurationArg>,
+    /// Grace period after a self-registered proxy disconnects before it is deregistered [default:
+    /// 10s]
     #[arg(
         long,
         alias = "deregistration-seconds",
@@ -106,16 +113,31 @@ pub struct ZoneFlags {
         value_name = "DURATION"
     )]
     #[serde(alias = "deregistration-seconds")]
-    pub deregistration_delay: Option<DurationOrSeconds>,
+    pub deregistration_delay: Option<DurationArg>,
     /// Allow a proxy whose token names no service to register a Dataplane for any service, as Kuma
-    /// does
-    #[arg(long, env = "TORII_ZONE_NAME_ONLY_DATAPLANE_TOKENS")]
-    pub name_only_dataplane_tokens: bool,
+    /// does [default: false]
+    #[arg(
+        long,
+        env = "TORII_ZONE_NAME_ONLY_DATAPLANE_TOKENS",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub name_only_dataplane_tokens: Option<bool>,
     /// Give gateways one route configuration per host (SRDS), so that a route change sends only
-    /// that host's routes. Useful with thousands of routes
-    #[arg(long, alias = "host-tables", env = "TORII_ZONE_SCOPED_ROUTES")]
+    /// that host's routes. Useful with thousands of routes [default: false]
+    #[arg(
+        long,
+        alias = "host-tables",
+        env = "TORII_ZONE_SCOPED_ROUTES",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
     #[serde(alias = "host-tables")]
-    pub scoped_routes: bool,
+    pub scoped_routes: Option<bool>,
     /// CIDR for this zone's virtual IPs, such as 10.240.0.0/16, if 240.0.0.0/8 is in use or
     /// blocked. Add an IPv6 CIDR, such as fd00:240::/64, to also allocate IPv6 VIPs [default:
     /// 240.0.0.0/8, with the same VIPs in every zone]
@@ -266,7 +288,7 @@ impl ZoneFlags {
                 .unwrap_or(DIAGNOSTICS_PORT),
         );
         let vip_cidrs = VipCidrs::parse(settings::flags_or_file(self.vip_cidr, file.vip_cidr))?;
-        let seconds = |flag: Option<DurationOrSeconds>, file, default| {
+        let seconds = |flag: Option<DurationArg>, file, default| {
             flag.or(file)
                 .map_or_else(|| Duration::from_secs(default), |value| value.0)
         };
@@ -289,12 +311,14 @@ impl ZoneFlags {
                 .unwrap_or(DATAPLANE_PORT),
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             diagnostics,
-            http: self.http || file.http,
+            http: self.http.or(file.http).unwrap_or(false),
             warming_timeout: seconds(self.warming_timeout, file.warming_timeout, 2),
             deregistration_delay: seconds(self.deregistration_delay, file.deregistration_delay, 10),
-            name_only_dataplane_tokens: self.name_only_dataplane_tokens
-                || file.name_only_dataplane_tokens,
-            scoped_routes: self.scoped_routes || file.scoped_routes,
+            name_only_dataplane_tokens: self
+                .name_only_dataplane_tokens
+                .or(file.name_only_dataplane_tokens)
+                .unwrap_or(false),
+            scoped_routes: self.scoped_routes.or(file.scoped_routes).unwrap_or(false),
             vip_cidrs,
             kubernetes: self.kubernetes.and_then(|address| address.parse().ok()),
             name,

@@ -12,7 +12,7 @@ use torii_zone::config::ZoneFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 use torii_client::context::{ConnectionFlags, ContextFile, RedactedString};
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 const GLOBAL_EXAMPLES: &str = "\
 Run this on the host of a running node, as root or as the node's user. It works even if every token and signing key is

@@ -9,7 +9,7 @@ use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
 use torii_client::BatchResponse;
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 use super::manifests::{ManifestArgs, Manifests};
 use super::wait::{Baseline, EXIT_CODES, WaitGoal};

@@ -10,7 +10,7 @@ use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 use super::resource_arg::{MeshArg, split};
 use super::{connect, kind_arg};

@@ -10,7 +10,7 @@ use crate::error::{Exit, Failure};
 use crate::output::{Terminal, print};
 use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 use super::manifests::Manifests;
 use super::resource_arg::{MeshArg, ResourceArg};

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 use super::wait::{Baseline, EXIT_CODES, WaitGoal};
 use super::{apply, connect, diff, wait};

@@ -14,7 +14,7 @@ use crate::output::status::proxy_state;
 use crate::output::terminal::TextStyle;
 use crate::output::{Terminal, issue, print};
 use torii_client::RestClient;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 /// Help text for the exit codes, shared by all commands with `--wait`.
 pub(super) const EXIT_CODES: &str = "\

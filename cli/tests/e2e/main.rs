@@ -44,6 +44,7 @@ mod reconnect;
 mod recorded;
 mod scale;
 mod scoped_routes;
+mod settings;
 mod strict_mtls;
 mod tags_header;
 mod terminal;

@@ -9,7 +9,6 @@ pub mod blocking_pool;
 pub mod clock;
 mod connection;
 pub mod core_dumps;
-pub mod duration;
 pub mod fd_limit;
 pub mod memory;
 mod plaintext;

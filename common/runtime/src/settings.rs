@@ -56,9 +56,12 @@ pub fn default_data_dir(name: &str) -> Option<PathBuf> {
     Some(base.join("torii").join(name))
 }
 
-/// Returns the values from the flags, or those from the file if there are none.
+/// Returns the values from the flags, or those from the file if there are none. Empty values are
+/// dropped, so `--flag=` replaces the file's list with an empty one.
 pub fn flags_or_file(flags: Vec<String>, file: Vec<String>) -> Vec<String> {
-    if flags.is_empty() { file } else { flags }
+    let mut values = if flags.is_empty() { file } else { flags };
+    values.retain(|value| !value.is_empty());
+    values
 }
 
 /// Returns whether `host`, a hostname or IP address, is loopback. Secrets may be sent without TLS

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use http::Uri;
 use torii_dns::Suffix;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 use crate::{ApplicationProbe, ProxyType, parse_readiness_address, parse_variable};
 
@@ -63,7 +63,16 @@ pub struct AgentFlags {
     pub(crate) name: Option<String>,
 
     /// Replace a running proxy with the same name, which otherwise keeps the name
-    #[arg(long, env = "TORII_DP_REPLACE")]
+    #[arg(
+        long,
+        env = "TORII_DP_REPLACE",
+        value_name = "BOOL",
+        action = clap::ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_value_t = false,
+        default_missing_value = "true"
+    )]
     pub(crate) replace: bool,
 
     /// Mesh of the Dataplane given by --name

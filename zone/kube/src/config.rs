@@ -67,7 +67,17 @@ pub(crate) struct KubeFlags {
     pub(crate) identity: Option<String>,
     /// Report ready while this pod is a standby and the control plane runs in another pod (see
     /// `torii-kube failover`)
-    #[arg(long, alias = "stands-by", env = "TORII_KUBE_STANDBY")]
+    #[arg(
+        long,
+        alias = "stands-by",
+        env = "TORII_KUBE_STANDBY",
+        value_name = "BOOL",
+        action = clap::ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_value_t = false,
+        default_missing_value = "true"
+    )]
     pub(crate) standby: bool,
 
     /// Listen address for /healthy, /ready and /metrics (plain HTTP, read-only)

@@ -13,7 +13,7 @@ use crate::output::error::warn;
 use crate::output::{Terminal, print};
 use torii_agent::{ProxyType, StartingProxy, parse_variable, read_input};
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 use super::{group_by_key, parse_tag};
 

@@ -7,7 +7,7 @@ use crate::error::{Exit, Failure};
 use crate::output::{Terminal, print};
 use torii_api_types::tokens::UserTokenRequest;
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 const EXAMPLES: &str = "\
 Examples:

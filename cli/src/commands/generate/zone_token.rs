@@ -8,7 +8,7 @@ use crate::commands::connect;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, print};
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 const EXAMPLES: &str = "\
 Examples:

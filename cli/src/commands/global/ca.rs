@@ -9,7 +9,7 @@ use crate::commands::connect;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationOrSeconds;
+use torii_resource::duration::DurationArg;
 
 const EXAMPLES: &str = "\
 Nodes authenticate with certificates from the cluster's CA. Every former node has the CA key, so rotate the CA after
@@ -48,7 +48,7 @@ pub(super) struct CaCommand {
     #[arg(long, alias = "informed", value_name = "NAME", requires = "rotate")]
     assume_trusted: Vec<String>,
 
-    /// Seconds to wait for connected clients to trust the new CA
+    /// Time to wait for connected clients to trust the new CA
     #[arg(
         long,
         alias = "patience",
@@ -56,7 +56,7 @@ pub(super) struct CaCommand {
         default_value = "30s",
         requires = "rotate"
     )]
-    timeout: DurationOrSeconds,
+    timeout: DurationArg,
 
     /// Print the trust bundle (PEM)
     #[arg(long, alias = "certificates", conflicts_with = "rotate")]

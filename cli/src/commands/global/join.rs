@@ -18,8 +18,16 @@ use torii_client::context::{ControlPlaneTarget, RedactedString};
 /// its address from its latest join token.
 pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
     let dir = config.node_dir();
-    let (Some(peer), Some(file)) = (&config.join, &config.token_file) else {
-        return Ok(());
+    let (peer, file) = match (&config.join, &config.token_file) {
+        (Some(peer), Some(file)) => (peer, file),
+        // Otherwise the node would start a cluster of its own.
+        (Some(_), None) if !NodeDir::exists(&dir) => {
+            return Err(Failure::Usage(
+                "--join requires --token-file, with a token from `torii global members add`"
+                    .to_owned(),
+            ));
+        }
+        _ => return Ok(()),
     };
     if NodeDir::exists(&dir) {
         tracing::info!(dir = %dir.display(), "node directory exists; skipping join");

@@ -12,7 +12,7 @@ use crate::output::table::TextTable;
 use crate::output::terminal::TextStyle;
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
 use torii_client::context::ConnectionFlags;
-use torii_runtime::duration::DurationArg;
+use torii_resource::duration::DurationArg;
 
 use super::init::parse_member;
 
