@@ -2,21 +2,19 @@
 //! (`--kds-unauthenticated-zone`).
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ipnet::IpNet;
 use torii_resource::meta::label;
+
+const LOOPBACK: [IpNet; 2] = [
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),
+    IpNet::new_assert(IpAddr::V6(Ipv6Addr::LOCALHOST), 128),
+];
 
 /// The source CIDRs from which each zone may connect without a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ZoneAllowlist(BTreeMap<String, Vec<Cidr>>);
-
-/// An IP network.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Cidr {
-    address: IpAddr,
-    /// Prefix length in bits.
-    prefix_len: u32,
-}
+pub struct ZoneAllowlist(BTreeMap<String, Vec<IpNet>>);
 
 /// An invalid allowlist entry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,11 +28,11 @@ impl ZoneAllowlist {
     /// # Errors
     /// Returns the first invalid value.
     pub fn parse(values: &[String]) -> Result<Self, UnauthenticatedZoneError> {
-        let mut zones: BTreeMap<String, Vec<Cidr>> = BTreeMap::new();
+        let mut zones: BTreeMap<String, Vec<IpNet>> = BTreeMap::new();
         for value in values {
             let (zone, cidrs) = match value.split_once('@') {
-                Some((zone, cidr)) => (zone, Cidr::parse(cidr).map(|cidr| vec![cidr])),
-                None => (value.as_str(), Some(Cidr::LOOPBACK.to_vec())),
+                Some((zone, cidr)) => (zone, parse_cidr(cidr).map(|cidr| vec![cidr])),
+                None => (value.as_str(), Some(LOOPBACK.to_vec())),
             };
             let cidrs = cidrs
                 .filter(|_| !zone.is_empty())
@@ -56,14 +54,16 @@ impl ZoneAllowlist {
 
     /// Returns whether a client at `from` may connect as `zone`.
     pub(crate) fn allows(&self, zone: &str, from: IpAddr) -> bool {
+        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
+        let from = from.to_canonical();
         let cidrs = self.0.get(zone);
-        cidrs.is_some_and(|cidrs| cidrs.iter().any(|cidr| cidr.contains(from)))
+        cidrs.is_some_and(|cidrs| cidrs.iter().any(|cidr| cidr.contains(&from)))
     }
 
     /// Returns a security warning for each zone.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let warning = |(zone, cidrs): (&String, &Vec<Cidr>)| {
-            let cidrs: Vec<String> = cidrs.iter().map(Cidr::to_string).collect();
+        let warning = |(zone, cidrs): (&String, &Vec<IpNet>)| {
+            let cidrs: Vec<String> = cidrs.iter().map(IpNet::to_string).collect();
             format!(
                 "zone {zone} may connect without a token from {}: any client there that uses this name receives the private keys of all meshes in the zone's scope (see --kds-unauthenticated-zone and the Mesh label {})",
                 cidrs.join(", "),
@@ -74,56 +74,11 @@ impl ZoneAllowlist {
     }
 }
 
-impl Cidr {
-    const LOOPBACK: [Self; 2] = [
-        Self {
-            address: IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 0)),
-            prefix_len: 8,
-        },
-        Self {
-            address: IpAddr::V6(std::net::Ipv6Addr::LOCALHOST),
-            prefix_len: 128,
-        },
-    ];
-
-    fn parse(text: &str) -> Option<Self> {
-        let (address, prefix_len) = match text.split_once('/') {
-            Some((address, prefix_len)) => (address, Some(prefix_len.parse().ok()?)),
-            None => (text, None),
-        };
-        let address: IpAddr = address.parse().ok()?;
-        let max_len = if address.is_ipv4() { 32 } else { 128 };
-        let prefix_len = prefix_len.unwrap_or(max_len);
-        (prefix_len <= max_len).then_some(Self {
-            address,
-            prefix_len,
-        })
-    }
-
-    fn contains(&self, other: IpAddr) -> bool {
-        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
-        match (self.address, other.to_canonical()) {
-            (IpAddr::V4(network), IpAddr::V4(other)) => same_prefix(
-                network.to_bits().into(),
-                other.to_bits().into(),
-                32 - self.prefix_len,
-            ),
-            (IpAddr::V6(network), IpAddr::V6(other)) => {
-                same_prefix(network.to_bits(), other.to_bits(), 128 - self.prefix_len)
-            }
-            _ => false,
-        }
-    }
-}
-
-/// Returns whether two addresses are equal except for their lowest `host_bits` bits.
-fn same_prefix(left: u128, right: u128, host_bits: u32) -> bool {
-    (left ^ right).checked_shr(host_bits).unwrap_or_default() == 0
-}
-
-impl std::fmt::Display for Cidr {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}", self.address, self.prefix_len)
+/// Parses a CIDR or a single address.
+fn parse_cidr(text: &str) -> Option<IpNet> {
+    match text.split_once('/') {
+        Some((address, length)) => IpNet::new(address.parse().ok()?, length.parse().ok()?).ok(),
+        None => text.parse::<IpAddr>().ok().map(IpNet::from),
     }
 }
 
