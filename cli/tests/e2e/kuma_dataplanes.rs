@@ -1,6 +1,8 @@
 //! Replays the recorded zone-to-global stream of a Kuma 2.13.9 zone against a running Torii global
 //! control plane.
 
+mod admin;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
@@ -14,11 +16,19 @@ use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDis
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 
 use crate::https::{HttpsClient, admin_client};
+use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, message, messages, text};
 use crate::{DEADLINE, without_envoy};
 
 const ZONE: &str = "east";
 const METHOD: &str = "ZoneToGlobalSync";
+/// KDS names of the zone's Dataplanes, and of one that is created later.
+const NAMES: [&str; 3] = [
+    "blue-east-f42w88449x44z8v9",
+    "green-east-c677c8wvv2xfvzb4",
+    "gw-east-72c7xz24x47zvwf4",
+];
+const CHANGED: &str = "kds-dp-vb8f9wc482f72468";
 
 /// The recorded zone's responses to subscriptions, by resource type.
 type RecordedResponses = BTreeMap<String, DeltaDiscoveryResponse>;
@@ -35,6 +45,22 @@ fn first_responses(recording: &[Value]) -> RecordedResponses {
     responses
 }
 
+/// Builds a request with the headers of a Kuma zone.
+fn zone_request<T>(body: T) -> Request<T> {
+    let mut request = Request::new(body);
+    let metadata = request.metadata_mut();
+    for (name, value) in [
+        ("client-id", ZONE),
+        ("kds-version", "v3"),
+        ("features", "zone-ping-health"),
+        ("features", "hash-suffix"),
+        ("version", "2.13.9"),
+    ] {
+        metadata.append(name, value.parse().unwrap());
+    }
+    request
+}
+
 /// The zone side of a KDS stream.
 struct FakeZone {
     responses: mpsc::Sender<DeltaDiscoveryResponse>,
@@ -48,17 +74,7 @@ impl FakeZone {
             .send_compressed(CompressionEncoding::Gzip)
             .accept_compressed(CompressionEncoding::Gzip);
         let (responses, queue) = mpsc::channel(64);
-        let mut request = Request::new(ReceiverStream::new(queue));
-        let metadata = request.metadata_mut();
-        for (name, value) in [
-            ("client-id", ZONE),
-            ("kds-version", "v3"),
-            ("features", "zone-ping-health"),
-            ("features", "hash-suffix"),
-            ("version", "2.13.9"),
-        ] {
-            metadata.append(name, value.parse().unwrap());
-        }
+        let request = zone_request(ReceiverStream::new(queue));
         let requests = client.zone_to_global_sync(request).await.unwrap();
         Self {
             responses,
@@ -157,21 +173,28 @@ async fn wait_for_dataplanes(global: &HttpsClient, names: &[&str]) -> Vec<Value>
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kuma recordings"]
 async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
-    const NAMES: [&str; 3] = [
-        "blue-east-f42w88449x44z8v9",
-        "green-east-c677c8wvv2xfvzb4",
-        "gw-east-72c7xz24x47zvwf4",
-    ];
-    const CHANGED: &str = "kds-dp-vb8f9wc482f72468";
     let recording = load_recording("kds/reconnect-and-changes.jsonl");
     let restart = load_recording("kds/zone-restart.jsonl");
+    check_dataplanes(&recording, &restart).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fixture_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
+    check_dataplanes(
+        &load_fixture("kds", "connect"),
+        &load_fixture("kds", "restart"),
+    )
+    .await;
+}
+
+async fn check_dataplanes(recording: &[Value], restart: &[Value]) {
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
     let playground = Playground::start(options).await.unwrap();
     let global = admin_client(&playground).await;
     let channel = connect(&playground).await;
 
-    let initial_responses = first_responses(&recording);
+    let initial_responses = first_responses(recording);
     let mut zone = FakeZone::open(&channel).await;
     let subscribed = zone.serve(&initial_responses).await;
     // These kinds were added in Kuma 2.14. A 2.13 zone like this one responds with an empty set
@@ -199,10 +222,10 @@ async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
     assert_eq!(response.status, 405, "{}", response.body);
 
     // Replay the recorded changes, which create and then delete a Dataplane.
-    let later: Vec<DeltaDiscoveryResponse> = messages(&recording, METHOD, "client->server")
-        .filter(|event| event["t"].as_f64() > Some(120.0))
+    let later: Vec<DeltaDiscoveryResponse> = messages(recording, METHOD, "client->server")
         .map(message)
         .filter(|response: &DeltaDiscoveryResponse| response.type_url == "Dataplane")
+        .skip(1)
         .collect();
     let [create, remove] = later.try_into().unwrap();
     let nonce = zone.respond(create).await;
@@ -216,7 +239,7 @@ async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
     // any.
     drop(zone);
     wait_for_dataplanes(&global, &NAMES).await;
-    let empty = first_responses(&restart);
+    let empty = first_responses(restart);
     assert!(
         empty["Dataplane"].resources.is_empty(),
         "the recorded restart has no Dataplanes"
@@ -225,7 +248,7 @@ async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
     zone.serve(&empty).await;
     wait_for_dataplanes(&global, &[]).await;
     // The zone's gateway then registers again.
-    let reregistered: DeltaDiscoveryResponse = messages(&restart, METHOD, "client->server")
+    let reregistered: DeltaDiscoveryResponse = messages(restart, METHOD, "client->server")
         .map(message::<DeltaDiscoveryResponse>)
         .filter(|response| response.type_url == "Dataplane" && !response.resources.is_empty())
         .last()

@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod gateway;
+mod hds;
 mod replay;
 mod sidecar;
 

@@ -15,6 +15,7 @@ use torii_proto::kuma::mesh::v1alpha1::{Dataplane, KumaResource};
 use fake_global::{FakeKumaGlobal, State};
 use zone::ZoneProcess;
 
+use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, message, messages, text};
 use crate::{DEADLINE, without_envoy};
 
@@ -66,7 +67,16 @@ fn check_all_acknowledged(state: &State, except: &[&str]) -> Result<(), String> 
 #[ignore = "needs Kuma recordings"]
 async fn zone_syncs_resources_and_changes_from_kuma_global() {
     let recording = load_recording(RECORDING);
-    let (playground, global, zone) = start(&recording).await;
+    check_sync(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_syncs_resources_and_changes_from_fixture_global() {
+    check_sync(&load_fixture("kds", "connect")).await;
+}
+
+async fn check_sync(recording: &[Value]) {
+    let (playground, global, zone) = start(recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     let gateways = zone.list("meshgateways").await.unwrap();
@@ -81,16 +91,15 @@ async fn zone_syncs_resources_and_changes_from_kuma_global() {
         .await;
     {
         let state = global.state();
-        assert_kuma_compatible(&state, &recording);
+        assert_kuma_compatible(&state, recording);
     }
 
     // Replay the recorded changes, which create, update and delete a route.
-    let is_after_initial_sync = |event: &&Value| event["t"].as_f64() > Some(120.0);
     let changes: Vec<DeltaDiscoveryResponse> =
-        messages(&recording, "GlobalToZoneSync", "server->client")
-            .filter(is_after_initial_sync)
+        messages(recording, "GlobalToZoneSync", "server->client")
             .map(message)
             .filter(|change: &DeltaDiscoveryResponse| change.type_url == "MeshGatewayRoute")
+            .skip(1)
             .collect();
     let [create, change, remove] = changes.try_into().unwrap();
     let demo = create.resources[0]
@@ -176,7 +185,16 @@ fn assert_kuma_compatible(state: &State, recording: &[Value]) {
 #[ignore = "needs Kuma recordings"]
 async fn deleting_all_gateways_from_kuma_global_requires_approval() {
     let recording = load_recording(RECORDING);
-    let (playground, global, zone) = start(&recording).await;
+    check_mass_deletion(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleting_all_gateways_from_fixture_global_requires_approval() {
+    check_mass_deletion(&load_fixture("kds", "connect")).await;
+}
+
+async fn check_mass_deletion(recording: &[Value]) {
+    let (playground, global, zone) = start(recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     global.clear_resources("MeshGateway");
     global.close_stream(Some(Status::unavailable("the global restarts")));
@@ -232,7 +250,16 @@ async fn deleting_all_gateways_from_kuma_global_requires_approval() {
 #[ignore = "needs Kuma recordings"]
 async fn zone_reconnects_after_any_kuma_stream_close_status() {
     let recording = load_recording(RECORDING);
-    let (playground, global, zone) = start(&recording).await;
+    check_reconnects(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_reconnects_after_fixture_global_closes_stream() {
+    check_reconnects(&load_fixture("kds", "connect")).await;
+}
+
+async fn check_reconnects(recording: &[Value]) {
+    let (playground, global, zone) = start(recording).await;
     // Kuma also closes streams with OK, for example on shutdown. Old versions do not implement the
     // service.
     let close_statuses = [
@@ -289,6 +316,16 @@ fn recorded_dataplanes(recording: &[Value]) -> BTreeMap<String, (Resource, KumaR
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kuma recordings"]
 async fn zone_sends_dataplanes_with_kuma_names_and_labels() {
+    let recording = load_recording(RECORDING);
+    check_sent_dataplanes(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_sends_dataplanes_like_fixture_zone() {
+    check_sent_dataplanes(&load_fixture("kds", "connect")).await;
+}
+
+async fn check_sent_dataplanes(recording: &[Value]) {
     const BLUE: &str = "
 type: Dataplane
 mesh: default
@@ -301,8 +338,7 @@ networking:
         kuma.io/service: blue
         kuma.io/protocol: http
 ";
-    let recording = load_recording(RECORDING);
-    let (playground, global, zone) = start(&recording).await;
+    let (playground, global, zone) = start(recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.torii(&["apply", "-f", "-"], BLUE).await;
     let sent_dataplanes = |state: &State| {
@@ -326,7 +362,7 @@ networking:
             found.ok_or_else(|| format!("{responses:?}"))
         })
         .await;
-    let (recorded, kuma) = &recorded_dataplanes(&recording)["blue-east"];
+    let (recorded, kuma) = &recorded_dataplanes(recording)["blue-east"];
     assert_eq!(name, recorded.name);
     assert_eq!(response.control_plane.unwrap().identifier, ZONE);
     assert!(
@@ -364,7 +400,7 @@ networking:
         .await;
     {
         let state = global.state();
-        let subscribed: BTreeSet<&str> = messages(&recording, "ZoneToGlobalSync", "server->client")
+        let subscribed: BTreeSet<&str> = messages(recording, "ZoneToGlobalSync", "server->client")
             .map(|event| text(&event["decoded"], "typeUrl"))
             .collect();
         let responded_types: BTreeSet<&str> = state.zone_to_global[0]

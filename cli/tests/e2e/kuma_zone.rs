@@ -23,6 +23,8 @@ use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
 use torii_resource::registry;
 
+use crate::kuma_fixtures::load_fixture;
+use crate::recorded::{message, messages};
 use crate::{DEADLINE, without_envoy};
 
 const ZONE: &str = "east";
@@ -104,13 +106,16 @@ fn decode_resource(resource: &Resource) -> (kuma_resource::Meta, String, Vec<u8>
 }
 
 /// The zone side of a global-to-zone stream.
-struct FakeKumaZone {
+pub(crate) struct FakeKumaZone {
     requests: mpsc::Sender<DeltaDiscoveryRequest>,
     responses: Streaming<DeltaDiscoveryResponse>,
 }
 
 impl FakeKumaZone {
-    async fn join(playground: &Playground, subscriptions: &[DeltaDiscoveryRequest]) -> Self {
+    pub(crate) async fn join(
+        playground: &Playground,
+        subscriptions: &[DeltaDiscoveryRequest],
+    ) -> Self {
         // Like a Kuma zone, send all subscriptions before reading any response.
         let (requests, outgoing) = mpsc::channel(128);
         for subscription in subscriptions {
@@ -192,6 +197,17 @@ spec:
 #[ignore = "needs Kuma recordings"]
 async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
     let subscriptions = subscriptions();
+    check_responses(&subscriptions).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fixture_zone_gets_valid_responses_and_keeps_unimported_policies() {
+    let events = load_fixture("kds", "connect");
+    let subscriptions = messages(&events, "GlobalToZoneSync", "client->server").map(message);
+    check_responses(&subscriptions.collect::<Vec<_>>()).await;
+}
+
+async fn check_responses(subscriptions: &[DeltaDiscoveryRequest]) {
     assert_eq!(subscriptions.len(), 43);
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
@@ -209,7 +225,7 @@ async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
         expected_types.contains("TrafficPermission")
             && !expected_types.contains("MeshTrafficPermission")
     );
-    let mut zone = FakeKumaZone::join(&playground, &subscriptions).await;
+    let mut zone = FakeKumaZone::join(&playground, subscriptions).await;
     zone.initial_responses(&expected_types).await;
 
     let output = playground
@@ -236,7 +252,7 @@ async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
     // A zone that was disconnected must also see the deletion, so the kind now gets an empty
     // response.
     expected_types.insert("MeshTimeout".to_owned());
-    let mut zone = FakeKumaZone::join(&playground, &subscriptions).await;
+    let mut zone = FakeKumaZone::join(&playground, subscriptions).await;
     let responses = zone.initial_responses(&expected_types).await;
     let timeouts = responses
         .iter()

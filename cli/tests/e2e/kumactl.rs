@@ -12,6 +12,7 @@ use torii_local::Playground;
 use torii_resource::{Access, registry};
 
 use crate::https::{HttpsClient, HttpsResponse, admin_client};
+use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, text};
 use crate::without_envoy;
 
@@ -142,6 +143,49 @@ async fn kumactl_gets_same_statuses_and_fields_as_from_kuma() {
     playground.stop().await;
 }
 
+/// Replays the exchanges and compares entire responses, except for the values of timestamps and for
+/// warnings, which Torii adds.
+pub(crate) async fn replay_exactly(client: &HttpsClient, commands: &[Value]) {
+    fn clear_timestamps(document: &mut Value) {
+        match document {
+            Value::Object(fields) => {
+                for (key, value) in fields {
+                    match ["creationTime", "modificationTime", "creationTimestamp"]
+                        .contains(&key.as_str())
+                    {
+                        true => *value = value.is_string().into(),
+                        false => clear_timestamps(value),
+                    }
+                }
+            }
+            Value::Array(items) => items.iter_mut().for_each(clear_timestamps),
+            _ => {}
+        }
+    }
+    for exchange in commands
+        .iter()
+        .flat_map(|command| command["http"].as_array().unwrap())
+    {
+        let mut actual = replay(client, exchange, "fixture").await.json();
+        actual.as_object_mut().unwrap().remove("warnings");
+        let mut expected = serde_json::from_str(text(exchange, "response_body")).unwrap();
+        clear_timestamps(&mut actual);
+        clear_timestamps(&mut expected);
+        assert_eq!(
+            actual, expected,
+            "{} {}",
+            exchange["method"], exchange["path"]
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kumactl_gets_same_responses_as_in_fixture() {
+    let (playground, client) = start_global().await;
+    replay_exactly(&client, &load_fixture("kumactl", "resources")).await;
+    playground.stop().await;
+}
+
 /// Creates the items of a recorded list response that no recorded command creates.
 async fn seed(client: &HttpsClient, exchange: &Value) {
     let kinds = ["meshgateways", "meshgatewayroutes"];
@@ -174,6 +218,15 @@ async fn seed(client: &HttpsClient, exchange: &Value) {
 #[ignore = "needs Kuma recordings"]
 async fn kumactl_handshake_identifies_product_as_kuma() {
     let commands = load_recording("kumactl/config.jsonl");
+    check_handshake(&commands).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fixture_handshake_identifies_product_as_kuma() {
+    check_handshake(&load_fixture("kumactl", "handshake")).await;
+}
+
+async fn check_handshake(commands: &[Value]) {
     let (playground, client) = start_global().await;
     let exchange = commands
         .iter()
@@ -217,9 +270,18 @@ fn decode_token(token: &str) -> (Value, Value) {
 #[ignore = "needs Kuma recordings"]
 async fn tokens_for_kumactl_have_same_claims_as_kuma_tokens() {
     let commands = load_recording("kumactl/generate.jsonl");
+    check_tokens(&commands).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_have_same_claims_as_in_fixture() {
+    check_tokens(&load_fixture("kumactl", "tokens")).await;
+}
+
+async fn check_tokens(commands: &[Value]) {
     let (playground, client) = start_global().await;
     let mut issued = 0;
-    for command in &commands {
+    for command in commands {
         for exchange in command["http"].as_array().unwrap() {
             let path = text(exchange, "path");
             if !path.starts_with("/tokens/") || exchange["to"] != "global" {
@@ -246,6 +308,9 @@ async fn tokens_for_kumactl_have_same_claims_as_kuma_tokens() {
                 }
             }
             assert_eq!(keys(&kuma.1), keys(&actual.1), "{path}");
+            let lifetime =
+                |claims: &Value| claims["exp"].as_i64().unwrap() - claims["nbf"].as_i64().unwrap();
+            assert_eq!(lifetime(&kuma.1), lifetime(&actual.1), "{path}");
             issued += 1;
         }
     }

@@ -29,6 +29,7 @@ mod inspect;
 mod kds_disconnect;
 mod kuma_dataplanes;
 mod kuma_dp;
+mod kuma_fixtures;
 mod kuma_global;
 mod kuma_zone;
 mod kumactl;

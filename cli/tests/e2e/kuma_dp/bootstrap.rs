@@ -11,6 +11,7 @@ use super::{
     RECORDING, ZONE, bootstrap_request, fetch_bootstrap, issue_token, recorded_exchange,
     start_playground, xds_port_client,
 };
+use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, text};
 
 /// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
@@ -84,11 +85,20 @@ fn flatten(value: &Value) -> BTreeMap<String, String> {
 async fn bootstrap_matches_kuma_and_passes_envoy_validation() {
     let recording = load_recording(RECORDING);
     let envoy = torii_testing::envoy();
+    check_bootstrap(&recording, Some(&envoy)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bootstrap_matches_fixture() {
+    check_bootstrap(&load_fixture("kuma-dp", "start"), None).await;
+}
+
+async fn check_bootstrap(recording: &[Value], envoy: Option<&Path>) {
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
-    let (response, document) = fetch_bootstrap(&recording, &playground, &token).await;
+    let (response, document) = fetch_bootstrap(recording, &playground, &token).await;
     let recorded: Value =
-        serde_json::from_str(text(recorded_exchange(&recording), "response_body_raw")).unwrap();
+        serde_json::from_str(text(recorded_exchange(recording), "response_body_raw")).unwrap();
     let sidecar = "kumaSidecarConfiguration";
     let mut expected = recorded[sidecar].clone();
     expected["networking"]["address"] = playground.layout().zone_address(0).to_string().into();
@@ -130,7 +140,9 @@ async fn bootstrap_matches_kuma_and_passes_envoy_validation() {
         torii["dynamicResources.adsConfig.apiType"], "\"GRPC\"",
         "this kuma-dp version does not advertise delta xDS"
     );
-    validate(&envoy, &playground.layout().dir, &document).await;
+    if let Some(envoy) = envoy {
+        validate(envoy, &playground.layout().dir, &document).await;
+    }
     playground.stop().await;
 }
 
@@ -155,6 +167,15 @@ async fn validate(envoy: &Path, dir: &Path, document: &Value) {
 #[ignore = "needs Kuma recordings"]
 async fn bootstrap_errors_use_status_codes_that_kuma_dp_expects() {
     let recording = load_recording(RECORDING);
+    check_errors(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bootstrap_errors_for_fixture_use_status_codes_that_kuma_dp_expects() {
+    check_errors(&load_fixture("kuma-dp", "start")).await;
+}
+
+async fn check_errors(recording: &[Value]) {
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
     let zone = xds_port_client(&playground);
@@ -163,7 +184,7 @@ async fn bootstrap_errors_use_status_codes_that_kuma_dp_expects() {
         ("content-type", "application/json"),
     ];
     let post = async |modify: fn(&mut Value)| {
-        let mut body = bootstrap_request(&recording, &playground, &token);
+        let mut body = bootstrap_request(recording, &playground, &token);
         modify(&mut body);
         zone.send("POST", "/bootstrap", &json, Some(&body.to_string()))
             .await
@@ -189,7 +210,7 @@ async fn bootstrap_errors_use_status_codes_that_kuma_dp_expects() {
     let invalid = post(|body| body["dataplaneResource"] = r#"{"type":"Dataplane"}"#.into()).await;
     assert_eq!(invalid.status, 422, "{}", invalid.body);
     // Very old proxies send no `Accept` header and receive the bare bootstrap.
-    let body = bootstrap_request(&recording, &playground, &token).to_string();
+    let body = bootstrap_request(recording, &playground, &token).to_string();
     let legacy = zone.send("POST", "/bootstrap", &[], Some(&body)).await;
     assert_eq!(
         (legacy.status, legacy.header("content-type")),

@@ -1,6 +1,7 @@
 //! Runs a real Envoy with the bootstrap that kuma-dp 2.13.9 receives, which uses state-of-the-world
 //! xDS.
 
+use serde_json::Value;
 use torii_local::{Playground, route_with_header, wait_until};
 
 use super::{
@@ -9,6 +10,7 @@ use super::{
 use crate::DEADLINE;
 use crate::endpoint_health::wait_for_output;
 use crate::https::admin_client;
+use crate::kuma_fixtures::load_fixture;
 use crate::recorded::load_recording;
 
 /// Waits until the gateway responds with `value` in the `x-change` header.
@@ -33,10 +35,20 @@ async fn wait_until_served(playground: &Playground, value: &str) {
 #[ignore = "needs Envoy, Kuma recordings"]
 async fn envoy_with_kuma_dp_bootstrap_serves_route_updates() {
     let recording = load_recording(RECORDING);
+    check_gateway(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn envoy_with_fixture_bootstrap_serves_route_updates() {
+    check_gateway(&load_fixture("kuma-dp", "start")).await;
+}
+
+async fn check_gateway(recording: &[Value]) {
     let envoy = torii_testing::envoy();
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
-    let (_, document) = fetch_bootstrap(&recording, &playground, &token).await;
+    let (_, document) = fetch_bootstrap(recording, &playground, &token).await;
     assert_eq!(document["dynamicResources"]["adsConfig"]["apiType"], "GRPC");
     let mut envoy_process = start_envoy(&envoy, &playground, PROXY, &document);
     wait_until_served(&playground, "").await;
@@ -80,6 +92,6 @@ async fn envoy_with_kuma_dp_bootstrap_serves_route_updates() {
     assert!(envoy_process.try_wait().unwrap().is_none(), "Envoy exited");
     envoy_process.kill().await.unwrap();
 
-    sidecar::check_service_probe_and_dns(&envoy, &playground, &recording).await;
+    sidecar::check_service_probe_and_dns(&envoy, &playground, recording).await;
     playground.stop().await;
 }

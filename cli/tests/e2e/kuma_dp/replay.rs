@@ -22,6 +22,7 @@ use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResp
 
 use super::{RECORDING, ZONE, issue_token, recorded_dataplane, start_playground};
 use crate::DEADLINE;
+use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, message, messages};
 
 const METHOD: &str = "StreamAggregatedResources";
@@ -119,7 +120,7 @@ fn ack(names: &[String], response: &DiscoveryResponse) -> DiscoveryRequest {
     }
 }
 
-async fn connect(playground: &Playground) -> Channel {
+pub(super) async fn connect(playground: &Playground) -> Channel {
     let address = playground.layout().zone_address(0);
     let ca = std::fs::read(playground.layout().zone_ca(ZONE)).unwrap();
     let tls = ClientTlsConfig::new()
@@ -303,10 +304,23 @@ async fn replay_startup(stream: &mut AdsStream, recorded: &[DiscoveryRequest]) -
 async fn recorded_envoy_gets_expected_responses_on_start_update_and_reconnect() {
     let recording = load_recording(RECORDING);
     let reconnect = load_recording("dp/zone-restart.jsonl");
+    check_ads(&recording, &reconnect).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fixture_envoy_gets_expected_responses_on_start_update_and_reconnect() {
+    check_ads(
+        &load_fixture("kuma-dp", "start"),
+        &load_fixture("kuma-dp", "reconnect"),
+    )
+    .await;
+}
+
+async fn check_ads(recording: &[Value], reconnect: &[Value]) {
     let playground = start_playground().await;
     let token = issue_token(&playground).await;
     let channel = connect(&playground).await;
-    let recorded = recorded_requests(&recording, &playground, &recording);
+    let recorded = recorded_requests(recording, &playground, recording);
     let mut stream = AdsStream::open(&channel, &token, recorded[0].clone()).await;
     let startup: Vec<_> = recorded.iter().take(10).cloned().collect();
     let mut state = replay_startup(&mut stream, &startup).await;
@@ -327,7 +341,7 @@ async fn recorded_envoy_gets_expected_responses_on_start_update_and_reconnect() 
     // On reconnect, Envoy requests all types together, with versions but without nonces. Each
     // request must get a response.
     drop(stream);
-    let burst = recorded_requests(&reconnect, &playground, &recording);
+    let burst = recorded_requests(reconnect, &playground, recording);
     let burst: Vec<_> = burst
         .into_iter()
         .take(5)

@@ -98,7 +98,7 @@ pub(super) async fn check_service_probe_and_dns(
 
 /// Waits until both readiness fields of the inbound match `ready`. Older Kuma versions read
 /// `health`, and newer ones `state`.
-async fn wait_for_readiness(playground: &Playground, ready: bool) {
+pub(super) async fn wait_for_readiness(playground: &Playground, ready: bool) {
     let description = format!("the inbound's readiness is {ready}");
     wait_until(&description, DEADLINE, || async {
         let get = ["get", "dataplane", NAME, "-o", "json"];

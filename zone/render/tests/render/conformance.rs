@@ -2,6 +2,7 @@
 //! the expected configuration must equal Torii's.
 
 mod differences;
+mod fixture;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
