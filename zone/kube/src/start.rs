@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use torii_client::context::without_empty_variables;
 
 use crate::config::{FailoverFlags, KubeFlags};
 use crate::run::RunError;
@@ -42,7 +43,7 @@ pub fn command() -> clap::Command {
 
 /// Parses the command line, runs the command and prints any error to standard error.
 pub fn main() -> ExitCode {
-    let matches = with_legacy_variables(command()).get_matches();
+    let matches = without_empty_variables(with_legacy_variables(command())).get_matches();
     let parsed = ToriiKube::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match parsed.command {
         Command::Crds => print(&crds::to_yaml()),

@@ -74,6 +74,23 @@ fn earlier_variables_set_current_flags() {
         let help = help(command, &[(variable, "value")]);
         let (before, _) = help.split_once(&format!("{variable}=value]")).unwrap();
         let entry = before.rsplit("[env: ").nth(1).unwrap();
-        assert!(entry.contains(&format!(" {flag} ")), "{variable}: {entry}");
+        let mut words = entry.split([' ', '[']);
+        assert!(words.any(|word| word == flag), "{variable}: {entry}");
+    }
+}
+
+#[test]
+fn empty_variable_counts_as_unset() {
+    let help = help("run", &[("TORII_KUBE_STANDBY", "")]);
+    assert!(!help.contains("TORII_KUBE_STANDBY"), "{help}");
+}
+
+#[test]
+fn standby_flag_can_turn_switch_off() {
+    for (flag, expected) in [("--standby", true), ("--standby=false", false)] {
+        let line = ["torii-kube", "run", "--control-plane-context=a", flag];
+        let matches = torii_kube::command().try_get_matches_from(line).unwrap();
+        let run = matches.subcommand_matches("run").unwrap();
+        assert_eq!(run.get_one::<bool>("standby"), Some(&expected));
     }
 }
