@@ -134,8 +134,6 @@ impl Server {
             .stdout(stdout)
             .stderr(log);
         clear_torii_env(&mut command);
-        // As in the systemd units and the container image.
-        command.env("MIMALLOC_ARENA_RESERVE", "64MiB");
         // Control planes add themselves to the context file, so use the deployment's instead of the
         // user's.
         command.env("TORII_CONFIG", &self.context);

@@ -101,8 +101,8 @@ readinessProbe:
 - name: TORII_ZONE_VIP_CIDR
   value: {{ . | quote }}
 {{- end }}
-{{- /* These allocator settings reduce idle memory use. */}}
-{{- $allocator := dict "MIMALLOC_ARENA_RESERVE" "64MiB" "MIMALLOC_ALLOW_THP" "0" }}
+{{- /* Transparent huge pages would multiply idle memory use. */}}
+{{- $allocator := dict "MIMALLOC_ALLOW_THP" "0" }}
 {{- range $name, $value := mergeOverwrite $allocator (.Values.controlPlane.envVars | default dict) }}
 - name: {{ $name }}
   value: {{ $value | quote }}
