@@ -52,6 +52,7 @@ make test-NAME   run a longer test suite:
   conformance    compare the route engine with Envoy: 500 gateways, 30,000 requests
   load           apply changes under load for 60 s
   security       check access control, and attack three nodes as an unauthenticated client
+  openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
   kubernetes     run torii-kube against a real API server (needs micromamba)
   helm           install the chart in clusters and inject failures (needs root, micromamba and Go; SCENARIOS='a b')
@@ -155,6 +156,8 @@ test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS)
 	$(CARGO) test -p torii-render --test conformance -- --include-ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
 test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test -p torii-system-tests --test security -- --include-ignored --nocapture
+test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
+	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture
 test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture
 # This cluster has no node, so its pods do not run.

@@ -23,6 +23,7 @@ jobs:
           - test-conformance
           - test-helm
           - test-load
+          - test-openapi EXAMPLES=50
           - test-security
           - chaos MINUTES=30
           - chaos-mutants

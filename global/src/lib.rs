@@ -29,5 +29,5 @@ mod zones;
 
 pub use init::{GlobalAdminCredentials, InitError, init};
 pub use metrics::describe as describe_metrics;
-pub use routes::rest_routes;
+pub use routes::openapi;
 pub use start::{GlobalStartError, run};

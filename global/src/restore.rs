@@ -7,17 +7,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::Path;
-use axum::http::Method;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{post, put};
 
 use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message as _;
 use torii_api::resources::system_change::copy;
 use torii_api::tokens::token_records::{self, TokenRecord};
-use torii_api::{AuthenticatedRequest, Problem, Routes};
+use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
 use torii_api_types::maintenance::StagedPart;
 pub use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
 use torii_auth::keys::KeySecretRole;
@@ -30,6 +27,7 @@ use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_runtime::Backoff;
 use torii_store::backup::Backup;
 use torii_store::{Committed, Error as StoreError, Proposal, Restore, Store, View};
+use utoipa_axum::routes;
 
 use crate::reconcilers::vips;
 use crate::{ca_rotation, zones};
@@ -57,16 +55,8 @@ pub fn admin_token_after_restore(
 /// Returns the restore routes.
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .route(
-            "/torii/snapshot/{number}/{part}",
-            [(Method::PUT, Action::ManageStore)],
-            put(stage),
-        )
-        .route(
-            "/torii/snapshot/{number}",
-            [(Method::POST, Action::ManageStore)],
-            post(commit),
-        )
+        .route(Action::ManageStore, || routes!(stage))
+        .route(Action::ManageStore, || routes!(commit))
 }
 
 /// Returns the keys of the resources that a restore preserves: the cluster CA, the zone types, the
@@ -78,8 +68,24 @@ pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
     keys.chain(token_records::record_keys(view)).collect()
 }
 
+/// Uploads one part of a backup for a restore.
+#[utoipa::path(
+    put,
+    path = "/torii/snapshot/{number}/{part}",
+    operation_id = "uploadBackupPart",
+    tag = "Maintenance",
+    params(
+        ("number" = u64, Path, description = "An id that the client chooses for this restore."),
+        ("part" = u32, Path, description = "Zero-based index of the part."),
+    ),
+    request_body(description = "A valid backup.", content_type = "application/octet-stream"),
+    responses(
+        (status = 200, description = "The part is stored.", body = StagedPart),
+        (status = 409),
+    ),
+)]
 async fn stage(
-    Path((number, part)): Path<(u64, u32)>,
+    UrlPath((number, part)): UrlPath<(u64, u32)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;
@@ -232,8 +238,20 @@ async fn reapply_revocations(
     store.propose(proposal).await.map(Some)
 }
 
+/// Replaces the state with the uploaded parts of a backup.
+#[utoipa::path(
+    post, path = "/torii/snapshot/{number}", operation_id = "restoreBackup", tag = "Maintenance",
+    params(
+        ("number" = u64, Path, description = "An id that the client chooses for this restore."),
+    ),
+    request_body = RestoreCommitRequest,
+    responses(
+        (status = 200, description = "The backup is restored.", body = RestoreResponse),
+        (status = 409),
+    ),
+)]
 async fn commit(
-    Path(number): Path<u64>,
+    UrlPath(number): UrlPath<u64>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;

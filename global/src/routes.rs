@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::body::Body;
-use axum::extract::Path;
+use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 
@@ -20,14 +18,16 @@ use tokio::time::timeout;
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::inspect::{self, InsightSnapshot};
-use torii_api::{AuthenticatedRequest, Problem, RestRoute, Routes, inspect::proxy_query};
+use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
+use torii_api_types::status::{PropagationStatus, SecretPlacement, Status};
 use torii_auth::rbac::Action;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::Zone;
-use torii_resource::{Access, ResourceKey};
+use torii_resource::{Access, Mode, ResourceKey};
 use torii_runtime::{blocking_pool, clock};
 use torii_store::{Error as StoreError, Store, UnreachableVoter};
+use utoipa_axum::routes;
 
 use crate::ca_rotation;
 use crate::ca_state;
@@ -37,7 +37,6 @@ use crate::restore;
 use crate::status::gossip::SharedStatus;
 use crate::status::out_of_scope;
 use crate::status::propagation::propagation_status;
-use crate::zone_query::ZoneQueryRouter;
 use crate::zones;
 
 /// Default and maximum duration of a propagation stream.
@@ -59,9 +58,9 @@ pub(crate) struct GlobalRouteState {
     pub(crate) reconcile_status: ReconcileStatus,
 }
 
-/// Lists all REST routes of a global node, with their required permissions.
-pub fn rest_routes() -> Vec<RestRoute> {
-    torii_api::routes(global_routes()).list().to_vec()
+/// Returns the OpenAPI document of a global node.
+pub fn openapi() -> serde_json::Value {
+    torii_api::routes(global_routes()).openapi(&Mode::Global)
 }
 
 /// Returns the routes specific to the global control plane. The handlers need the
@@ -71,32 +70,25 @@ pub(crate) fn global_routes() -> Routes {
         .merge(restore::routes())
         .merge(members::routes())
         .merge(inspect::routes())
-        .merge(proxy_query::routes::<ZoneQueryRouter>())
+        .merge(proxy_query::routes())
         .merge(ca_rotation::routes())
 }
 
 fn routes() -> Routes {
-    let read = || [(Method::GET, Action::ReadStatus)];
     Routes::new()
-        .route("/torii/status", read(), get(status))
-        .route(
-            "/torii/propagation/{revision}",
-            read(),
-            get(watch_propagation),
-        )
-        .route(
-            "/torii/secrets",
-            [(Method::GET, Action::ReadResource(Access::Admin))],
-            get(list_secret_placements),
-        )
-        .route(
-            "/torii/zones/{name}/kuma",
-            [(Method::POST, Action::AcceptZone)],
-            post(accept_kuma_zone),
-        )
+        .route(Action::ReadStatus, || routes!(status))
+        .route(Action::ReadStatus, || routes!(watch_propagation))
+        .route(Action::ReadResource(Access::Admin), || {
+            routes!(list_secret_placements)
+        })
+        .route(Action::AcceptZone, || routes!(accept_kuma_zone))
 }
 
 /// Lists which zones hold each Secret.
+#[utoipa::path(
+    get, path = "/torii/secrets", operation_id = "listSecretPlacements", tag = "Status",
+    responses((status = 200, description = "The zones of each Secret.", body = [SecretPlacement])),
+)]
 async fn list_secret_placements(
     Extension(state): Extension<Arc<GlobalRouteState>>,
     request: AuthenticatedRequest,
@@ -111,9 +103,17 @@ async fn list_secret_placements(
 }
 
 /// Allows a zone that is pinned as a Torii zone to connect as a Kuma zone.
+#[utoipa::path(
+    post, path = "/torii/zones/{name}/kuma", operation_id = "acceptKumaZone", tag = "Cluster",
+    responses(
+        (status = 204, description = "The zone can connect as a Kuma zone."),
+        (status = 404, description = "The Zone does not exist."),
+        (status = 409, description = "The zone is connected as a Torii zone."),
+    ),
+)]
 async fn accept_kuma_zone(
     Extension(state): Extension<Arc<GlobalRouteState>>,
-    Path(name): Path<String>,
+    UrlPath(name): UrlPath<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::AcceptZone)?;
@@ -139,6 +139,11 @@ async fn accept_kuma_zone(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
+/// Returns the status of the nodes, zones and proxies, and their problems.
+#[utoipa::path(
+    get, path = "/torii/status", operation_id = "getStatus", tag = "Status",
+    responses((status = 200, description = "The status.", body = Status)),
+)]
 async fn status(
     Extension(state): Extension<Arc<GlobalRouteState>>,
     request: AuthenticatedRequest,
@@ -148,11 +153,23 @@ async fn status(
     Ok(axum::Json(state.status(caller_token).await).into_response())
 }
 
-/// Streams the propagation status of a revision as newline-delimited JSON, until it settles or the
-/// timeout elapses.
+/// Streams the propagation status of a revision, until it settles or the timeout elapses.
+#[utoipa::path(
+    get, path = "/torii/propagation/{revision}", operation_id = "watchPropagation", tag = "Status",
+    params(
+        ("revision" = u64, Path, description = "The revision to follow."),
+        ("timeout" = Option<String>, Query, description = "A duration up to `1h`. Default: `30s`."),
+    ),
+    responses(
+        (
+            status = 200, description = "One line per change of the status.",
+            body = [PropagationStatus], content_type = "application/x-ndjson"
+        ),
+    ),
+)]
 async fn watch_propagation(
     Extension(state): Extension<Arc<GlobalRouteState>>,
-    Path(revision): Path<u64>,
+    UrlPath(revision): UrlPath<u64>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadStatus)?;
@@ -176,7 +193,7 @@ fn propagation_updates(
     revision: u64,
 ) -> impl Stream<Item = Result<Bytes, serde_json::Error>> {
     let changes = global.shared.subscribe();
-    let initial = Some((global, changes, None::<document::PropagationStatus>));
+    let initial = Some((global, changes, None::<PropagationStatus>));
     futures::stream::unfold(initial, move |state| async move {
         let (global, mut changes, last_sent) = state?;
         loop {
@@ -204,7 +221,7 @@ fn propagation_updates(
     })
 }
 
-fn json_line(status: &document::PropagationStatus) -> Result<Bytes, serde_json::Error> {
+fn json_line(status: &PropagationStatus) -> Result<Bytes, serde_json::Error> {
     let mut line = serde_json::to_vec(status)?;
     line.push(b'\n');
     Ok(line.into())
@@ -263,7 +280,7 @@ impl GlobalRouteState {
         })
     }
 
-    async fn status(&self, caller_token: Option<ExpiringCredential>) -> document::Status {
+    async fn status(&self, caller_token: Option<ExpiringCredential>) -> Status {
         let node_problems = self.node_problems().await;
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
@@ -298,7 +315,7 @@ impl GlobalRouteState {
                 .into_iter()
                 .map(blocked_problem),
         );
-        document::Status {
+        Status {
             role: "global".to_owned(),
             name: self.node.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

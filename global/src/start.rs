@@ -8,6 +8,7 @@ use tokio::sync::{Notify, watch};
 
 use torii_api::admin::expiry;
 use torii_api::inspect::InsightSource;
+use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
 use torii_auth::local_ca;
 use torii_auth::tls::TlsError;
@@ -242,7 +243,7 @@ pub async fn run(
         let routes = routes
             .with_extension(members.clone())
             .with_extension(shared.clone());
-        routes.with_extension(queries.clone())
+        routes.with_extension(ProxyQueries::new(queries.clone()))
     };
     let routers = GlobalRouters {
         peers: ports::peer_router(&store, &members, &queries),

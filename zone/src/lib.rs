@@ -24,7 +24,7 @@ mod storage;
 #[cfg(test)]
 mod testing;
 
-pub use api::routes::rest_routes;
+pub use api::routes::openapi;
 pub use cross_zone::vip_cidr::ZoneVipCidrError;
 pub use metrics::describe as describe_metrics;
 pub use pki::identity::{IdentityError, ZoneAdminCredentials};

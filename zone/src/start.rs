@@ -12,6 +12,7 @@ use torii_ads::{AdsServer, ProxyStatusTable};
 use torii_api::admin::expiry::{self, ExpiringCredential};
 use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
+use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
 use torii_auth::token::{self, TokenFileError};
 use torii_kds::kuma::ZoneInstanceId;
@@ -155,7 +156,8 @@ pub async fn run(
     let route_state = components.route_state(ca_expiry, certificates, &shutdown);
     let zone_routes = || {
         let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
-        let routes = routes::zone_routes().with_extension(route_state.queries.clone());
+        let routes =
+            routes::zone_routes().with_extension(ProxyQueries::new(route_state.queries.clone()));
         routes
             .with_extension(Arc::clone(&route_state))
             .with_extension(insight_source)

@@ -5,4 +5,5 @@ mod cli;
 mod configuration;
 mod helm_values;
 mod metrics;
+mod openapi;
 mod resources;

@@ -39,6 +39,7 @@ mod maintenance;
 mod members;
 mod metrics;
 mod name_conflicts;
+mod openapi;
 mod peers;
 mod policies;
 mod reconnect;

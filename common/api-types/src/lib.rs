@@ -6,12 +6,18 @@ pub mod batch;
 pub mod ca;
 pub mod explain;
 pub mod hostnames;
+pub mod inspect;
 pub mod maintenance;
 pub mod members;
 pub mod messages;
+pub mod parameters;
 pub mod problem;
 pub mod proxy_config;
 pub mod resources;
 pub mod status;
 pub mod tokens;
 pub mod watch;
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

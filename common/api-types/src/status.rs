@@ -10,6 +10,8 @@ use utoipa::ToSchema;
 use torii_auth::Validity;
 use torii_proto::torii::status::v1 as wire;
 
+use crate::is_default;
+
 pub use sync_state::{at_revision, is_in_sync};
 
 /// Response to `GET /torii/status` on a global or zone control plane.
@@ -336,8 +338,4 @@ impl From<wire::Problem> for ReportedProblem {
             other_proxies: problem.other_proxies,
         }
     }
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }

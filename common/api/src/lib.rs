@@ -27,7 +27,7 @@ pub use resources::precondition::Precondition;
 pub use resources::projected_state::ProjectedState;
 pub use resources::watch::{WatchChange, WatchEvent};
 pub use server::http_errors::PAGE_NOT_FOUND;
-pub use server::json::response as json_response;
+pub use server::path::UrlPath;
 pub use server::problem::{Parameter, Problem, title};
 pub use server::router::{router, router_with, routes};
 pub use server::routes::{RestRoute, Routes};

@@ -10,7 +10,7 @@ pub mod token_records;
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{HeaderValue, StatusCode, header};
 use serde::de::DeserializeOwned;
 use torii_api_types::tokens::{DataplaneTokenRequest, UserTokenRequest, ZoneTokenRequest};
 use torii_auth::token::TEN_YEARS;
@@ -26,6 +26,17 @@ const REASON_EMPTY: &str = "cannot be empty";
 const REASON_UNPRINTABLE: &str =
     "must contain only letters, digits, punctuation and spaces, and be at most 253 characters long";
 
+/// Issues a token for a data plane proxy.
+#[utoipa::path(
+    post, path = "/tokens/dataplane", operation_id = "issueDataplaneToken", tag = "Tokens",
+    request_body = DataplaneTokenRequest,
+    responses(
+        (status = 200, description = "The token.", body = String, content_type = "text/plain"),
+        (status = 409), (status = 415),
+        (status = 400, description = "The request is invalid. Malformed JSON gets no body."),
+        (status = 404, description = "The mesh or signing key does not exist."),
+    ),
+)]
 pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateDataplaneToken)?;
@@ -58,6 +69,17 @@ pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Resp
     .await
 }
 
+/// Issues a token for a zone.
+#[utoipa::path(
+    post, path = "/tokens/zone", operation_id = "issueZoneToken", tag = "Tokens",
+    request_body = ZoneTokenRequest,
+    responses(
+        (status = 200, description = "The token.", body = String, content_type = "text/plain"),
+        (status = 409), (status = 415),
+        (status = 400, description = "The request is invalid. Malformed JSON gets no body."),
+        (status = 404, description = "The signing key does not exist."),
+    ),
+)]
 pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateZoneToken)?;
@@ -80,6 +102,17 @@ pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response 
     .await
 }
 
+/// Issues a token for a user.
+#[utoipa::path(
+    post, path = "/tokens/user", operation_id = "issueUserToken", tag = "Tokens",
+    request_body = UserTokenRequest,
+    responses(
+        (status = 200, description = "The token.", body = String, content_type = "text/plain"),
+        (status = 409), (status = 415),
+        (status = 400, description = "The request is invalid. Malformed JSON gets no body."),
+        (status = 404, description = "The signing key does not exist."),
+    ),
+)]
 pub(crate) async fn issue_user_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateUserToken)?;
@@ -105,9 +138,6 @@ async fn respond(
     request: &AuthenticatedRequest,
     issue: impl Future<Output = Result<Option<String>, Problem>>,
 ) -> Response {
-    if request.method != Method::POST {
-        return http_errors::method_not_allowed("POST");
-    }
     let issued = match http_errors::require_json(&request.headers) {
         Ok(()) => issue.await.map_err(RequestRejection::from),
         Err(rejection) => Err(rejection),

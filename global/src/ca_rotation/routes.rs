@@ -1,9 +1,8 @@
 //! REST endpoints under `/torii/ca`, which return the trust bundle and drive a CA rotation. Every
 //! node serves them.
 
-use axum::http::{Method, StatusCode};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
 use axum::{Extension, Json};
 use serde::de::DeserializeOwned;
 
@@ -14,6 +13,7 @@ use torii_auth::rbac::Action;
 use torii_auth::tls::{Ca, TlsError};
 use torii_runtime::clock;
 use torii_store::{Proposal, View};
+use utoipa_axum::routes;
 
 use super::{CaRotationPhase, CaRotationRequest, CaStatus, TrustBundleAck, plan};
 use crate::ca_state;
@@ -23,21 +23,16 @@ use crate::status::gossip::SharedStatus;
 /// Returns the routes. The handlers need the `Members` and `SharedStatus` extensions.
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .route(
-            "/torii/ca",
-            [
-                (Method::GET, Action::ReadStatus),
-                (Method::POST, Action::ManageMembers),
-            ],
-            get(get_status).post(advance),
-        )
-        .route(
-            "/torii/ca/ack",
-            [(Method::POST, Action::ReadStatus)],
-            post(ack_trust_bundle),
-        )
+        .route(Action::ReadStatus, || routes!(get_status))
+        .route(Action::ManageMembers, || routes!(advance))
+        .route(Action::ReadStatus, || routes!(ack_trust_bundle))
 }
 
+/// Returns the trusted CAs and the phase of a CA rotation.
+#[utoipa::path(
+    get, path = "/torii/ca", operation_id = "getCaStatus", tag = "Cluster",
+    responses((status = 200, description = "The CA status.", body = CaStatus)),
+)]
 async fn get_status(
     Extension(members): Extension<Members>,
     Extension(shared): Extension<SharedStatus>,
@@ -48,7 +43,15 @@ async fn get_status(
     Ok(Json(ca_status(&members, &shared, &request, &view)).into_response())
 }
 
-/// Advances the rotation by one phase if all nodes and clients are ready. Safe to retry.
+/// Starts a CA rotation, or advances it by one phase if all nodes and clients are ready.
+#[utoipa::path(
+    post, path = "/torii/ca", operation_id = "rotateCa", tag = "Cluster",
+    request_body = CaRotationRequest,
+    responses(
+        (status = 200, description = "The CA status afterward.", body = CaStatus),
+        (status = 409),
+    ),
+)]
 async fn advance(
     Extension(members): Extension<Members>,
     Extension(shared): Extension<SharedStatus>,
@@ -137,7 +140,12 @@ fn next_phase_proposal(
     }
 }
 
-/// Records that a user's context trusts the new bundle. Applies only to the `Trust` phase.
+/// Records that the caller trusts the new CA. Applies only to the first phase of a rotation.
+#[utoipa::path(
+    post, path = "/torii/ca/ack", operation_id = "acknowledgeTrustBundle", tag = "Cluster",
+    request_body = TrustBundleAck,
+    responses((status = 204, description = "The request was processed.")),
+)]
 async fn ack_trust_bundle(
     Extension(members): Extension<Members>,
     request: AuthenticatedRequest,

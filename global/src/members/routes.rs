@@ -1,51 +1,40 @@
 //! REST endpoints under `/torii/members`. Every node serves them.
 
-use axum::extract::Path;
+use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
-use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
 use axum::{Extension, Json};
 use serde::de::DeserializeOwned;
 
-use torii_api::{AuthenticatedRequest, Problem, Routes};
+use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
 use torii_auth::bearer;
 use torii_auth::rbac::{Action, Identity};
 use torii_store::{AdminOperation, Outcome};
+use utoipa_axum::routes;
 
 use super::Members;
-use super::api_types::{JoinTokenRequest, RemoveMemberResponse};
+use super::api_types::{
+    JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberList,
+    RemoveMemberResponse,
+};
 use super::rpc::MemberRequest;
 use crate::node_dir::is_node_name;
 
 /// Returns the membership routes.
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .route(
-            "/torii/members",
-            [
-                (Method::GET, Action::ReadStatus),
-                (Method::POST, Action::ManageMembers),
-            ],
-            get(list).post(issue_join_token),
-        )
-        .route(
-            "/torii/members/join",
-            [(Method::POST, Action::Join)],
-            post(join),
-        )
-        .route(
-            "/torii/members/{name}",
-            [(Method::DELETE, Action::ManageMembers)],
-            delete(remove),
-        )
-        .route(
-            "/torii/members/{name}/transfer-leader",
-            [(Method::POST, Action::ManageMembers)],
-            post(transfer_leader),
-        )
+        .route(Action::ReadStatus, || routes!(list))
+        .route(Action::ManageMembers, || routes!(issue_join_token))
+        .route(Action::Join, || routes!(join))
+        .route(Action::ManageMembers, || routes!(remove))
+        .route(Action::ManageMembers, || routes!(transfer_leader))
 }
 
+/// Lists the global nodes.
+#[utoipa::path(
+    get, path = "/torii/members", operation_id = "listMembers", tag = "Cluster",
+    responses((status = 200, description = "The members.", body = MemberList)),
+)]
 async fn list(
     Extension(members): Extension<Members>,
     request: AuthenticatedRequest,
@@ -54,6 +43,15 @@ async fn list(
     Ok(Json(members.list().await).into_response())
 }
 
+/// Issues a token with which a new node joins the cluster.
+#[utoipa::path(
+    post, path = "/torii/members", operation_id = "issueJoinToken", tag = "Cluster",
+    request_body = JoinTokenRequest,
+    responses(
+        (status = 200, description = "The token.", body = JoinTokenResponse),
+        (status = 409, description = "The name or address is taken."),
+    ),
+)]
 async fn issue_join_token(
     Extension(members): Extension<Members>,
     request: AuthenticatedRequest,
@@ -72,6 +70,16 @@ async fn issue_join_token(
     Ok(Json(response).into_response())
 }
 
+/// Adds the calling node to the cluster, and returns its credentials.
+#[utoipa::path(
+    post, path = "/torii/members/join", operation_id = "joinCluster", tag = "Cluster",
+    request_body = JoinRequest,
+    security(("joinToken" = [])),
+    responses(
+        (status = 200, description = "The contents of the node's directory.", body = JoinResponse),
+        (status = 409),
+    ),
+)]
 async fn join(
     Extension(members): Extension<Members>,
     request: AuthenticatedRequest,
@@ -90,9 +98,19 @@ async fn join(
     Ok(Json(response).into_response())
 }
 
+/// Removes a node from the cluster.
+#[utoipa::path(
+    delete, path = "/torii/members/{name}", operation_id = "removeMember", tag = "Cluster",
+    params(("name" = String, Path, description = "Name of the node.")),
+    responses(
+        (status = 200, description = "The node was removed.", body = RemoveMemberResponse),
+        (status = 404, description = "The node is not a member."),
+        (status = 409, description = "The node cannot be removed now."),
+    ),
+)]
 async fn remove(
     Extension(members): Extension<Members>,
-    Path(name): Path<String>,
+    UrlPath(name): UrlPath<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageMembers)?;
@@ -111,9 +129,22 @@ async fn remove(
     Ok(Json(RemoveMemberResponse { warnings }).into_response())
 }
 
+/// Makes a node the leader.
+#[utoipa::path(
+    post,
+    path = "/torii/members/{name}/transfer-leader",
+    operation_id = "transferLeader",
+    tag = "Cluster",
+    params(("name" = String, Path, description = "Name of the node.")),
+    responses(
+        (status = 204, description = "The node is the leader."),
+        (status = 404, description = "The node is not a member."),
+        (status = 409, description = "The node cannot become the leader now."),
+    ),
+)]
 async fn transfer_leader(
     Extension(members): Extension<Members>,
-    Path(name): Path<String>,
+    UrlPath(name): UrlPath<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageMembers)?;

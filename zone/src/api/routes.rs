@@ -5,26 +5,26 @@ use std::io;
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::http::{Method, StatusCode};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
 use tokio::sync::{Notify, watch};
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::{
-    AuthenticatedRequest, Problem, RestRoute, Routes, admin::maintenance, inspect::proxy_query,
-    title,
+    AuthenticatedRequest, Problem, Routes, admin::maintenance, inspect::proxy_query, title,
 };
 use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
+use torii_api_types::status::Status;
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_reconcile::ReconcileStatus;
-use torii_resource::Revision;
+use torii_resource::{Mode, Revision};
 use torii_runtime::{Shutdown, ShutdownReason, clock};
 use torii_store::{Outcome, Store};
+use utoipa_axum::routes;
 
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::failover::replication::ReplicationTracker;
@@ -54,39 +54,28 @@ pub(crate) struct ZoneRouteState {
     pub(crate) shutdown: Shutdown,
 }
 
-/// Returns every REST route of a zone with its required permission.
-pub fn rest_routes() -> Vec<RestRoute> {
-    torii_api::routes(zone_routes()).list().to_vec()
+/// Returns the OpenAPI document of a zone, which is the same for all zones.
+pub fn openapi() -> serde_json::Value {
+    torii_api::routes(zone_routes()).openapi(&Mode::Zone(String::new()))
 }
 
 /// Returns the zone-only routes. Their handlers need a [`ZoneRouteState`] extension.
 pub(crate) fn zone_routes() -> Routes {
     Routes::new()
-        .route(
-            "/torii/status",
-            [(Method::GET, Action::ReadStatus)],
-            get(get_status),
-        )
-        .route(
-            "/torii/accept-global",
-            [(Method::POST, Action::AcceptGlobal)],
-            post(post_accept_global),
-        )
-        .route(
-            "/torii/standby",
-            [
-                (Method::GET, Action::ManageStore),
-                (Method::PUT, Action::ManageStore),
-                (Method::POST, Action::ManageStore),
-            ],
-            get(get_standby_snapshot)
-                .put(record_standby_revision)
-                .post(hand_over),
-        )
-        .merge(proxy_query::routes::<ProxyQueryHandler>())
+        .route(Action::ReadStatus, || routes!(get_status))
+        .route(Action::AcceptGlobal, || routes!(post_accept_global))
+        .route(Action::ManageStore, || routes!(get_standby_snapshot))
+        .route(Action::ManageStore, || routes!(record_standby_revision))
+        .route(Action::ManageStore, || routes!(hand_over))
+        .merge(proxy_query::routes())
         .merge(inspect::routes())
 }
 
+/// Returns the status of the zone and its proxies, and their problems.
+#[utoipa::path(
+    get, path = "/torii/status", operation_id = "getStatus", tag = "Status",
+    responses((status = 200, description = "The status.", body = Status)),
+)]
 async fn get_status(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
@@ -96,6 +85,14 @@ async fn get_status(
     Ok(axum::Json(state.status(caller)).into_response())
 }
 
+/// Lets the zone sync from the next global control plane that it connects to, even if that one is
+/// empty, older or a different cluster.
+#[utoipa::path(
+    post, path = "/torii/accept-global", operation_id = "acceptGlobal", tag = "Maintenance",
+    responses(
+        (status = 200, description = "The approval is stored.", body = AcceptGlobalResponse),
+    ),
+)]
 async fn post_accept_global(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
@@ -110,6 +107,12 @@ async fn post_accept_global(
 }
 
 /// Streams a snapshot from which a standby can take over this zone.
+#[utoipa::path(
+    get, path = "/torii/standby", operation_id = "getStandbySnapshot", tag = "Failover",
+    responses(
+        (status = 200, description = "The snapshot.", content_type = "application/octet-stream"),
+    ),
+)]
 async fn get_standby_snapshot(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
@@ -125,7 +128,12 @@ fn snapshot_response(state: &ZoneRouteState, request: &AuthenticatedRequest) -> 
     maintenance::stream_backup(request, revision, write)
 }
 
-/// Records that a standby has persisted the snapshot at `?revision=N`.
+/// Records that a standby has persisted a snapshot.
+#[utoipa::path(
+    put, path = "/torii/standby", operation_id = "recordStandbyRevision", tag = "Failover",
+    params(("revision" = u64, Query, description = "Revision of the snapshot.")),
+    responses((status = 204, description = "The revision is recorded.")),
+)]
 async fn record_standby_revision(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
@@ -147,8 +155,14 @@ async fn record_standby_revision(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Shuts down this process so that `?successor=NAME` can take over, and streams it a final
-/// snapshot.
+/// Shuts down this process so that a standby can take over, and streams a final snapshot.
+#[utoipa::path(
+    post, path = "/torii/standby", operation_id = "handOver", tag = "Failover",
+    params(("successor" = String, Query, description = "Name of the standby.")),
+    responses(
+        (status = 200, description = "The snapshot.", content_type = "application/octet-stream"),
+    ),
+)]
 async fn hand_over(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
@@ -240,7 +254,7 @@ impl ZoneRouteState {
         }
     }
 
-    fn status(&self, caller: Option<ExpiringCredential>) -> document::Status {
+    fn status(&self, caller: Option<ExpiringCredential>) -> Status {
         let zone = self.reported_zone();
         let credentials = self.expiring_credentials(caller, zone.token);
         let (expirations, mut problems) = expiry::report(&credentials, clock::now());
@@ -250,7 +264,7 @@ impl ZoneRouteState {
                 .into_iter()
                 .map(blocked_problem),
         );
-        document::Status {
+        Status {
             role: "zone".to_owned(),
             name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

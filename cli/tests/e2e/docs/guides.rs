@@ -38,6 +38,7 @@ guides! {
     backup_and_restore: "operations/backup-and-restore.md", full_demo;
     cli: "operations/cli.md", one_zone;
     global_nodes: "operations/global-nodes.md", full_demo;
+    openapi: "operations/openapi.md", one_zone;
     proxies: "operations/proxies.md", one_zone;
     quorum_loss: "operations/quorum-loss.md", full_demo;
     undo: "operations/undo.md", one_zone;

@@ -1,37 +1,40 @@
 //! `GET /torii/audit`: returns a page of the audit log, with the hash needed to verify its chain.
 
-use axum::response::{IntoResponse, Response};
-use http::{Method, StatusCode};
+use axum::response::Response;
+use http::StatusCode;
 pub use torii_api_types::audit::AuditPage;
+use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
 use torii_auth::Action;
 use torii_resource::Revision;
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::read::{requested_view, with_revision};
+use crate::server::json;
 use crate::server::problem::{Problem, title};
-use crate::{server::http_errors, server::json};
 
 /// Default and maximum number of records per response.
 const MAX_PAGE_SIZE: usize = 1000;
 
-/// Returns at most `size` records after revision `after`. By default, starts at the oldest retained
-/// record.
-pub(crate) async fn read(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::GET {
-        return http_errors::method_not_allowed("GET");
-    }
-    read_page(&request)
-        .await
-        .unwrap_or_else(IntoResponse::into_response)
-}
-
-async fn read_page(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+/// Returns a page of the audit log.
+#[utoipa::path(
+    get, path = "/torii/audit", operation_id = "listAuditRecords", tag = "Maintenance",
+    params(
+        ("after" = Option<u64>, Query, description = "Starts after this revision."),
+        ("size" = Option<u64>, Query, description = "Maximum number of records, up to 1,000."),
+        ConsistencyParameter, RevisionParameter,
+    ),
+    responses(
+        (status = 200, description = "The records, oldest first.", body = AuditPage),
+        (status = 410),
+    ),
+)]
+pub(crate) async fn read(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ReadAudit)?;
-    let after = Revision(integer_parameter(request, "after")?.unwrap_or(0));
-    let size = integer_parameter(request, "size")?.map_or(MAX_PAGE_SIZE, |size| {
+    let after = Revision(integer_parameter(&request, "after")?.unwrap_or(0));
+    let size = integer_parameter(&request, "size")?.map_or(MAX_PAGE_SIZE, |size| {
         usize::try_from(size).unwrap_or(MAX_PAGE_SIZE)
     });
-    let view = requested_view(request).await?;
+    let view = requested_view(&request).await?;
     let log = view.audit();
     let mut before = log.chain_start();
     let mut records = Vec::new();

@@ -2,53 +2,52 @@
 
 use axum::extract::Request;
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use http::{Method, StatusCode, header};
 use serde::Serialize;
 pub use torii_api_types::tokens::WhoAmI;
-use torii_auth::{Action, Identity};
+use torii_auth::Identity;
 use torii_resource::kinds::Config;
 use torii_resource::registry::KINDS;
 use torii_resource::{Access, Descriptor, Mode, ResourceKey, Scope};
 use torii_store::View;
+use utoipa::ToSchema;
 
 use crate::api::ServerInfo;
 use crate::authn::request::AuthenticatedRequest;
-use crate::{authn::authz, resources::kri, server::http_errors, server::json};
-
-/// Responds to GET with the JSON document that `build` returns, and to other methods with 405.
-pub(crate) fn respond_to_get<T: Serialize>(
-    request: &AuthenticatedRequest,
-    action: Action,
-    build: impl FnOnce(&AuthenticatedRequest) -> T,
-) -> Response {
-    if request.method != Method::GET {
-        return http_errors::method_not_allowed("GET");
-    }
-    match authz::check(&request.identity, action) {
-        Ok(()) => json::response(StatusCode::OK, &build(request)),
-        Err(problem) => problem.into_response(),
-    }
-}
+use crate::{resources::kri, server::json};
 
 /// Response to `GET /`. Has both `tagline` and `product`, so that every `kumactl` version
 /// recognizes it as Kuma (control-plane-api §16.2).
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RootDocument {
+    #[schema(required = false)]
     hostname: String,
     tagline: &'static str,
     product: &'static str,
     version: String,
+    #[schema(required = false)]
     instance_id: String,
+    #[schema(required = false)]
     cluster_id: String,
+    #[schema(required = false)]
     gui: &'static str,
+    #[schema(required = false)]
     based_on_kuma: &'static str,
 }
 
-pub(crate) fn index(request: &AuthenticatedRequest) -> RootDocument {
+/// Identifies the control plane.
+///
+/// Without a token, the response has only `tagline`, `product` and `version`.
+#[utoipa::path(
+    get, path = "/", operation_id = "getIndex", tag = "System",
+    security((), ("userToken" = [])),
+    responses((status = 200, description = "The product and version.", body = RootDocument)),
+)]
+pub(crate) async fn index(request: AuthenticatedRequest) -> Response {
     let info = &request.api.server_info;
-    RootDocument {
+    let document = RootDocument {
         hostname: info.hostname.clone(),
         tagline: "Kuma",
         product: "Kuma",
@@ -57,7 +56,8 @@ pub(crate) fn index(request: &AuthenticatedRequest) -> RootDocument {
         cluster_id: cluster_id(&request.api.store.view()),
         gui: "",
         based_on_kuma: ServerInfo::KUMA_VERSION,
-    }
+    };
+    json::response(StatusCode::OK, &document)
 }
 
 /// Response to an unauthenticated `GET /`. It is the same on every server, so it reveals nothing
@@ -96,7 +96,7 @@ fn cluster_id(view: &View) -> String {
 
 /// Response to `GET /config`. Contains only the fields that Kuma clients read, not the process's
 /// settings.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Configuration {
     mode: &'static str,
@@ -106,44 +106,55 @@ pub(crate) struct Configuration {
     api_server: ApiServer,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 struct StoreConfiguration {
     r#type: &'static str,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 struct Multizone {
     #[serde(skip_serializing_if = "Option::is_none")]
     zone: Option<ConfiguredZone>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 struct ConfiguredZone {
     name: String,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ApiServer {
     read_only: bool,
 }
 
-pub(crate) fn configuration(request: &AuthenticatedRequest) -> Configuration {
+/// Returns the settings that Kuma clients read.
+#[utoipa::path(
+    get, path = "/config", operation_id = "getConfiguration", tag = "System",
+    responses((status = 200, description = "The settings.", body = Configuration)),
+)]
+pub(crate) async fn configuration(request: AuthenticatedRequest) -> Response {
     let (mode, zone) = match &*request.api.mode {
         Mode::Global => ("global", None),
         Mode::Zone(name) => ("zone", Some(ConfiguredZone { name: name.clone() })),
     };
-    Configuration {
+    let document = Configuration {
         mode,
         environment: "universal",
         store: StoreConfiguration { r#type: "torii" },
         multizone: Multizone { zone },
         api_server: ApiServer { read_only: false },
-    }
+    };
+    json::response(StatusCode::OK, &document)
 }
 
-pub(crate) fn who_am_i(request: &AuthenticatedRequest) -> WhoAmI {
-    match &request.identity {
+/// Returns the name and groups of the caller.
+#[utoipa::path(
+    get, path = "/who-am-i", operation_id = "whoAmI", tag = "System",
+    responses((status = 200, description = "The caller.", body = WhoAmI)),
+)]
+pub(crate) async fn who_am_i(request: AuthenticatedRequest) -> Response {
+    let document = match &request.identity {
         Identity::User { name, groups } => WhoAmI {
             name: name.clone(),
             groups: groups.clone(),
@@ -152,16 +163,17 @@ pub(crate) fn who_am_i(request: &AuthenticatedRequest) -> WhoAmI {
             name: other.to_string(),
             groups: Vec::new(),
         },
-    }
+    };
+    json::response(StatusCode::OK, &document)
 }
 
 /// Response to `GET /_resources` (control-plane-api §3.4).
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub(crate) struct Kinds {
     resources: Vec<KindDocument>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct KindDocument {
     include_in_federation: bool,
@@ -174,15 +186,21 @@ struct KindDocument {
     singular_display_name: String,
 }
 
-pub(crate) fn kinds(request: &AuthenticatedRequest) -> Kinds {
+/// Lists the resource kinds.
+#[utoipa::path(
+    get, path = "/_resources", operation_id = "listKinds", tag = "System",
+    responses((status = 200, description = "The kinds.", body = Kinds)),
+)]
+pub(crate) async fn kinds(request: AuthenticatedRequest) -> Response {
     let served = KINDS
         .iter()
         .filter(|kind| kind.descriptor.access != Access::Internal);
-    Kinds {
+    let document = Kinds {
         resources: served
             .map(|kind| kind_document(&kind.descriptor, &request.api.mode))
             .collect(),
-    }
+    };
+    json::response(StatusCode::OK, &document)
 }
 
 fn kind_document(kind: &Descriptor, mode: &Mode) -> KindDocument {

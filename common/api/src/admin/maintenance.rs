@@ -3,13 +3,14 @@
 use std::io;
 
 use axum::body::Body;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use bytes::Bytes;
 use futures::stream;
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{HeaderValue, StatusCode, header};
 use tokio::sync::mpsc;
 use torii_api_types::maintenance::RetainedRevisions;
 pub use torii_api_types::maintenance::StoreKeyList;
+use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
 use torii_auth::Action;
 use torii_resource::Revision;
 use torii_store::{Outcome, backup};
@@ -17,31 +18,30 @@ use torii_store::{Outcome, backup};
 use crate::authn::reauth::wait_until_invalid;
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::read::{requested_view, with_revision};
+use crate::server::json;
 use crate::server::problem::{Problem, title};
-use crate::{server::http_errors, server::json};
 
 /// Number of backup chunks buffered for a slow client.
 const MAX_BUFFERED_CHUNKS: usize = 4;
 /// Size of a backup chunk in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// `GET /torii/snapshot`: streams a backup of the latest state.
-pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::GET {
-        return http_errors::method_not_allowed("GET");
-    }
-    try_snapshot(&request)
-        .await
-        .unwrap_or_else(IntoResponse::into_response)
-}
-
-async fn try_snapshot(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+/// Streams a backup of the store.
+#[utoipa::path(
+    get, path = "/torii/snapshot", operation_id = "saveBackup", tag = "Maintenance",
+    params(ConsistencyParameter, RevisionParameter),
+    responses(
+        (status = 200, description = "The backup.", content_type = "application/octet-stream"),
+        (status = 410),
+    ),
+)]
+pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;
-    let view = requested_view(request).await?;
+    let view = requested_view(&request).await?;
     let revision = view.revision();
     let write =
         move |output: &mut dyn io::Write| backup::write_view(output, &view, jiff::Timestamp::now());
-    Ok(stream_backup(request, revision, write))
+    Ok(stream_backup(&request, revision, write))
 }
 
 /// Streams the output of `write` with backpressure. The stream fails if the caller's token expires
@@ -104,42 +104,50 @@ impl io::Write for ChunkWriter<'_> {
     }
 }
 
-/// `GET /torii/keys` lists the encryption keys. `POST` rotates them.
-pub(crate) async fn keys(request: AuthenticatedRequest) -> Response {
-    let result = match request.method {
-        Method::GET => request.require(Action::ManageStore).map(|()| None),
-        Method::POST => rotate_keys(&request).await,
-        _ => return http_errors::method_not_allowed("GET, POST"),
-    };
-    let key_ids = || request.api.store.key_ids().into_iter();
-    let keys = |warning: Option<String>| StoreKeyList {
-        keys: key_ids().map(|id| format!("{id:016x}")).collect(),
-        warnings: warning.into_iter().collect(),
-    };
-    match result {
-        Ok(warning) => json::response(StatusCode::OK, &keys(warning)),
-        Err(problem) => problem.into_response(),
-    }
+/// Lists the store's encryption keys.
+#[utoipa::path(
+    get, path = "/torii/keys", operation_id = "listStoreKeys", tag = "Maintenance",
+    responses((status = 200, description = "The key ids.", body = StoreKeyList)),
+)]
+pub(crate) async fn list_keys(request: AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::ManageStore)?;
+    Ok(keys_response(&request, None))
 }
 
-async fn rotate_keys(request: &AuthenticatedRequest) -> Result<Option<String>, Problem> {
+/// Adds an encryption key to the store and makes it the active key.
+#[utoipa::path(
+    post, path = "/torii/keys", operation_id = "rotateStoreKey", tag = "Maintenance",
+    responses(
+        (status = 200, description = "The key ids after the rotation.", body = StoreKeyList),
+        (status = 409, description = "A node is unreachable."),
+    ),
+)]
+pub(crate) async fn rotate_keys(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;
     let key = format!("{:016x}", request.api.store.rotate_keys().await?);
     tracing::info!(key, by = %request.identity, "rotated store encryption key");
-    Ok(request.audit("StoreKey", &key, Outcome::Created).await)
+    let warning = request.audit("StoreKey", &key, Outcome::Created).await;
+    Ok(keys_response(&request, warning))
 }
 
-/// `POST /torii/compact?before=REVISION`: discards the history before a revision.
-pub(crate) async fn compact(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::POST {
-        return http_errors::method_not_allowed("POST");
-    }
-    try_compact(&request)
-        .await
-        .unwrap_or_else(IntoResponse::into_response)
+fn keys_response(request: &AuthenticatedRequest, warning: Option<String>) -> Response {
+    let key_ids = request.api.store.key_ids().into_iter();
+    let list = StoreKeyList {
+        keys: key_ids.map(|id| format!("{id:016x}")).collect(),
+        warnings: warning.into_iter().collect(),
+    };
+    json::response(StatusCode::OK, &list)
 }
 
-async fn try_compact(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+/// Discards the history before a revision.
+#[utoipa::path(
+    post, path = "/torii/compact", operation_id = "compactHistory", tag = "Maintenance",
+    params(("before" = u64, Query, description = "The oldest revision to keep.")),
+    responses(
+        (status = 200, description = "The revisions that remain.", body = RetainedRevisions),
+    ),
+)]
+pub(crate) async fn compact(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;
     let before = request
         .parameter("before")

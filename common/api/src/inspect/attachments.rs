@@ -1,7 +1,7 @@
 //! Computes where policies attach to a sidecar: the proxy itself, its inbounds, its outbounds and
 //! its upstream services (control-plane-api §9.1).
 
-use serde_json::{Map, Value};
+use torii_api_types::inspect::policies::PolicyAttachment;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_resource::ResourceKey;
 use torii_resource::policy::{self, Policy};
@@ -24,16 +24,13 @@ pub(super) struct Attachment {
 
 impl Attachment {
     /// Returns the attachment point, without its policies, in Kuma's format.
-    pub(super) fn into_json(self) -> Map<String, Value> {
-        let fields = [
-            ("type", self.kind.to_owned()),
-            ("name", self.name),
-            ("service", self.service),
-        ];
-        let non_empty = fields.into_iter().filter(|(_, value)| !value.is_empty());
-        non_empty
-            .map(|(field, value)| (field.to_owned(), Value::from(value)))
-            .collect()
+    pub(super) fn into_point(self) -> PolicyAttachment {
+        PolicyAttachment {
+            r#type: self.kind.to_owned(),
+            name: self.name,
+            service: self.service,
+            matched_policies: None,
+        }
     }
 }
 

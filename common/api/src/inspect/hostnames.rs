@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::response::{IntoResponse, Response};
-use http::{Method, StatusCode};
+use axum::response::Response;
+use http::StatusCode;
 use prost::Message as _;
 
 pub use torii_api_types::hostnames::{
     HostnameEntry, HostnameList, HostnamePort, UnassignedHostname,
 };
+use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
 use torii_auth::Action;
 use torii_resource::kinds::{Dataplane, ExternalService, Mesh, MeshGateway, VirtualOutbound};
 use torii_resource::tags::SERVICE;
@@ -21,22 +22,21 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::resources::read::{requested_view, with_revision};
 use crate::resources::vip_changes;
-use crate::server::http_errors;
 use crate::server::json;
 use crate::server::problem::Problem;
 
-pub(crate) async fn read(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::GET {
-        return http_errors::method_not_allowed("GET");
-    }
-    try_read(&request)
-        .await
-        .unwrap_or_else(IntoResponse::into_response)
-}
-
-async fn try_read(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+/// Lists the mesh hostnames with their VIPs, providers and conflicts.
+#[utoipa::path(
+    get, path = "/torii/hostnames", operation_id = "listHostnames", tag = "Inspection",
+    params(ConsistencyParameter, RevisionParameter),
+    responses(
+        (status = 200, description = "The hostnames.", body = HostnameList),
+        (status = 410),
+    ),
+)]
+pub(crate) async fn read(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ReadResource(Access::Open))?;
-    let view = requested_view(request).await?;
+    let view = requested_view(&request).await?;
     let revision = view.revision();
     let hostnames = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
         list_hostnames(&view)

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value, json};
+use torii_api_types::inspect::{
+    KindCount, MeshInsight, ProxyCounts, ProxyCountsByType, ProxyCountsByVersion, ServiceCounts,
+    Unreported,
+};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_resource::kinds::Dataplane;
 use torii_resource::registry::KINDS;
 use torii_resource::{Access, Descriptor, Kind as _, Resource, Scope};
 
-use super::document::{self, HealthCounts, non_zero_counts};
+use super::document;
 use super::proxy::{Proxies, UNKNOWN, networking};
 use super::{InspectContext, service};
 
@@ -25,63 +28,50 @@ const NON_POLICY_KINDS: [&str; 9] = [
     "MeshZoneAddress",
 ];
 
-pub(super) fn insight(context: &InspectContext, proxies: &Proxies<'_>, mesh: &Resource) -> Value {
+pub(super) fn insight(
+    context: &InspectContext,
+    proxies: &Proxies<'_>,
+    mesh: &Resource,
+) -> MeshInsight {
     let name = mesh.key.name.as_str();
-    let mut document = document::insight_metadata("MeshInsight", mesh, name);
-    let mut put = |field: &str, value: Value| document.insert(field.to_owned(), value);
-    let mut all = HealthCounts::default();
-    let [mut standard, mut builtin, mut delegated] = [HealthCounts::default(); 3];
-    let mut by_envoy_version: BTreeMap<&str, HealthCounts> = BTreeMap::new();
+    let mut all = ProxyCounts::default();
+    let mut by_type = ProxyCountsByType::default();
+    let mut by_version = ProxyCountsByVersion::default();
     for dataplane in context.view.list_in(Dataplane::DESCRIPTOR.name, name) {
         let Some(networking) = networking(dataplane) else {
             continue;
         };
         let health = proxies.health(dataplane, &networking, &context.local_zone);
-        let by_type = match networking.gateway.as_ref().map(|gateway| gateway.r#type()) {
-            None => &mut standard,
-            Some(GatewayType::Builtin) => &mut builtin,
-            Some(GatewayType::Delegated) => &mut delegated,
-        };
-        by_type.add(health);
-        all.add(health);
+        health.add_to(&mut all);
+        health.add_to(
+            match networking.gateway.as_ref().map(|gateway| gateway.r#type()) {
+                None => &mut by_type.standard,
+                Some(GatewayType::Builtin) => &mut by_type.gateway_builtin,
+                Some(GatewayType::Delegated) => &mut by_type.gateway_delegated,
+            },
+        );
+        if networking.gateway.is_some() {
+            health.add_to(&mut by_type.gateway);
+        }
         let envoy = proxies.envoy_version(dataplane, &context.local_zone);
-        by_envoy_version.entry(envoy).or_default().add(health);
+        health.add_to(by_version.envoy.entry(envoy.to_owned()).or_default());
+        health.add_to(by_version.kuma_dp.entry(UNKNOWN.to_owned()).or_default());
     }
-    put("dataplanes", all.to_json());
-    put("policies", count_by_kind(context, name, is_policy));
-    put("resources", count_by_kind(context, name, |_| true));
-    let versions: Map<_, _> = by_envoy_version
-        .into_iter()
-        .map(|(version, count)| (version.to_owned(), count.to_json()))
-        .collect();
-    let dp_versions = match all.total() {
-        0 => json!({}),
-        _ => json!({"kumaDp": {UNKNOWN: all.to_json()}, "envoy": versions}),
-    };
-    put("dpVersions", dp_versions);
-    put("mTLS", json!({}));
     let (internal, external) = service::count_services(context, proxies, name);
-    let services = [
-        ("total", internal + external),
-        ("internal", internal),
-        ("external", external),
-    ];
-    put("services", non_zero_counts(services));
-    let gateways = HealthCounts {
-        online: builtin.online + delegated.online,
-        degraded: builtin.degraded + delegated.degraded,
-        offline: builtin.offline + delegated.offline,
-    };
-    put(
-        "dataplanesByType",
-        json!({
-            "standard": standard.to_json(),
-            "gateway": gateways.to_json(),
-            "gatewayBuiltin": builtin.to_json(),
-            "gatewayDelegated": delegated.to_json(),
-        }),
-    );
-    Value::Object(document)
+    MeshInsight {
+        metadata: document::insight_metadata("MeshInsight", mesh, name),
+        dataplanes: all,
+        policies: count_by_kind(context, name, is_policy),
+        resources: count_by_kind(context, name, |_| true),
+        dp_versions: by_version,
+        mtls: Unreported {},
+        services: ServiceCounts {
+            total: internal + external,
+            internal,
+            external,
+        },
+        dataplanes_by_type: by_type,
+    }
 }
 
 fn is_policy(kind: &Descriptor) -> bool {
@@ -91,12 +81,16 @@ fn is_policy(kind: &Descriptor) -> bool {
 }
 
 /// Counts a mesh's resources for each kind that `include` accepts. Omits kinds without resources.
-fn count_by_kind(context: &InspectContext, mesh: &str, include: fn(&Descriptor) -> bool) -> Value {
+fn count_by_kind(
+    context: &InspectContext,
+    mesh: &str,
+    include: fn(&Descriptor) -> bool,
+) -> BTreeMap<String, KindCount> {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && include(kind));
     let counts = kinds.filter_map(|kind| {
         let count = context.view.list_in(kind.name, mesh).count();
-        (count > 0).then(|| (kind.name.to_owned(), json!({"total": count})))
+        (count > 0).then(|| (kind.name.to_owned(), KindCount { total: count }))
     });
-    Value::Object(counts.collect())
+    counts.collect()
 }

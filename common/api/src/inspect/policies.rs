@@ -5,7 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Map, Value, json};
+use torii_api_types::inspect::ResourceMetadata;
+use torii_api_types::inspect::policies::{
+    DataplanePolicies, InspectedDestination, InspectedHost, InspectedListener, InspectedRoute,
+    MatchedDataplane, MatchedDataplanes, MeshScopedName, PolicyAttachment,
+};
 use torii_proto::kuma::mesh::v1alpha1::MeshGateway;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
@@ -50,55 +54,51 @@ impl<'a> Policies<'a> {
     }
 
     /// Returns the policies that apply to a proxy.
-    pub(super) fn for_proxy(&self, dataplane: &Resource) -> Value {
+    pub(super) fn for_proxy(&self, dataplane: &Resource) -> DataplanePolicies {
         let networking = networking(dataplane).unwrap_or_default();
         let Some((gateway, spec)) = self.gateways.select_for_proxy(&networking) else {
             let items = self.attachments(&networking, None);
-            return json!({"kind": "SidecarDataplane", "total": items.len(), "items": items});
+            return DataplanePolicies::SidecarDataplane {
+                total: items.len(),
+                items,
+            };
         };
-        let mut document = json!({
-            "kind": "MeshGatewayDataplane",
-            "gateway": {"mesh": self.mesh, "name": gateway.name},
-            "listeners": self.listeners(spec, &networking, None),
-        });
-        let proxy_wide = self.proxy_wide_policies(&networking);
-        if !proxy_wide.is_empty() {
-            document["policies"] = self.metadata_by_kind(&proxy_wide);
+        DataplanePolicies::MeshGatewayDataplane {
+            gateway: name_of(gateway),
+            listeners: self.listeners(spec, &networking, None),
+            policies: self.metadata_by_kind(&self.proxy_wide_policies(&networking)),
         }
-        document
     }
 
     /// Returns the proxies that a policy applies to.
-    pub(super) fn matched_proxies(&self, policy: &ResourceKey) -> Value {
+    pub(super) fn matched_proxies(&self, policy: &ResourceKey) -> MatchedDataplanes {
         let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
-        let items: Vec<Value> = dataplanes
+        dataplanes
             .filter_map(|dataplane| {
                 let networking = networking(dataplane)?;
-                let proxy = json!({"mesh": self.mesh, "name": dataplane.key.name});
                 let Some((gateway, spec)) = self.gateways.select_for_proxy(&networking) else {
                     let attachments = self.attachments(&networking, Some(policy));
-                    return (!attachments.is_empty()).then(|| {
-                        json!({"kind": "SidecarDataplane", "dataplane": proxy, "attachments": attachments})
+                    return (!attachments.is_empty()).then(|| MatchedDataplane {
+                        kind: "SidecarDataplane".to_owned(),
+                        attachments: Some(attachments),
+                        ..matched(&dataplane.key)
                     });
                 };
                 let listeners = self.listeners(spec, &networking, Some(policy));
                 let proxy_wide = self.proxy_wide_policies(&networking);
                 let applies = !listeners.is_empty() || proxy_wide.contains(policy);
-                applies.then(|| {
-                    json!({
-                        "kind": "MeshGatewayDataplane",
-                        "dataplane": proxy,
-                        "gateway": {"mesh": self.mesh, "name": gateway.name},
-                        "listeners": listeners,
-                    })
+                applies.then(|| MatchedDataplane {
+                    kind: "MeshGatewayDataplane".to_owned(),
+                    gateway: Some(name_of(gateway)),
+                    listeners: Some(listeners),
+                    ..matched(&dataplane.key)
                 })
             })
-            .collect();
-        json!({"total": items.len(), "items": items})
+            .collect()
     }
 
     /// Returns the gateway proxies that serve a MeshGatewayRoute.
-    pub(super) fn route_proxies(&self, route: &str) -> Value {
+    pub(super) fn route_proxies(&self, route: &str) -> MatchedDataplanes {
         let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
         let serving = dataplanes.filter(|dataplane| {
             let networking = networking(dataplane).unwrap_or_default();
@@ -109,29 +109,29 @@ impl<'a> Policies<'a> {
                     .any(|attached| attached.route == route)
             })
         });
-        let items: Vec<Value> = serving
-            .map(|dataplane| json!({"dataplane": {"mesh": self.mesh, "name": dataplane.key.name}}))
-            .collect();
-        json!({"total": items.len(), "items": items})
+        serving.map(|dataplane| matched(&dataplane.key)).collect()
     }
 
     /// Maps each kind to the metadata of its single policy.
-    fn metadata_by_kind(&self, policies: &[ResourceKey]) -> Value {
+    fn metadata_by_kind(&self, policies: &[ResourceKey]) -> BTreeMap<String, ResourceMetadata> {
         let entries = policies.iter().filter_map(|key| {
             let resource = self.view.get(key)?;
             Some((key.kind.to_string(), metadata(resource)))
         });
-        Value::Object(entries.collect())
+        entries.collect()
     }
 
     /// Maps each kind to a list of policy metadata, which is Kuma's format for sidecars.
-    fn metadata_lists_by_kind(&self, policies: &[ResourceKey]) -> Value {
-        let mut kinds: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
+    fn metadata_lists_by_kind(
+        &self,
+        policies: &[ResourceKey],
+    ) -> BTreeMap<String, Vec<ResourceMetadata>> {
+        let mut kinds: BTreeMap<String, Vec<ResourceMetadata>> = BTreeMap::new();
         for key in policies {
             let entry = self.view.get(key).map(|resource| metadata(resource));
-            kinds.entry(key.kind.as_str()).or_default().extend(entry);
+            kinds.entry(key.kind.to_string()).or_default().extend(entry);
         }
-        json!(kinds)
+        kinds
     }
 
     /// Returns the policies that apply to a gateway proxy as a whole.
@@ -149,22 +149,29 @@ impl<'a> Policies<'a> {
         gateway: &MeshGateway,
         networking: &Networking,
         only: Option<&ResourceKey>,
-    ) -> Vec<Value> {
+    ) -> Vec<InspectedListener> {
         let listeners = tagged_listeners(gateway, networking).into_iter();
         let listeners = listeners.filter_map(|(listener, tags)| {
             let hosts = self.hosts(listener, &tags, only);
-            (only.is_none() || !hosts.is_empty()).then(|| {
-                json!({"port": listener.port, "protocol": listener.protocol().as_str_name(), "hosts": hosts})
+            (only.is_none() || !hosts.is_empty()).then(|| InspectedListener {
+                port: listener.port,
+                protocol: listener.protocol().as_str_name().to_owned(),
+                hosts,
             })
         });
         listeners.collect()
     }
 
-    fn hosts(&self, listener: &Listener, tags: &Tags, only: Option<&ResourceKey>) -> Vec<Value> {
+    fn hosts(
+        &self,
+        listener: &Listener,
+        tags: &Tags,
+        only: Option<&ResourceKey>,
+    ) -> Vec<InspectedHost> {
         let mut cache: BTreeMap<Tags, Vec<ResourceKey>> = BTreeMap::new();
-        let mut hosts: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+        let mut hosts: BTreeMap<String, Vec<InspectedRoute>> = BTreeMap::new();
         for attached in self.attached_routes(listener, tags) {
-            let destinations: Vec<Value> = attached
+            let destinations: Vec<_> = attached
                 .backends
                 .into_iter()
                 .filter_map(|backend| {
@@ -172,10 +179,13 @@ impl<'a> Policies<'a> {
                         .entry(backend.clone())
                         .or_insert_with(|| self.backend_policies(tags, backend));
                     match only {
-                        None => Some(
-                            json!({"tags": backend, "policies": self.metadata_by_kind(policies)}),
-                        ),
-                        Some(only) => policies.contains(only).then(|| json!(backend)),
+                        None => Some(InspectedDestination::WithPolicies {
+                            tags: backend.clone(),
+                            policies: self.metadata_by_kind(policies),
+                        }),
+                        Some(only) => policies
+                            .contains(only)
+                            .then(|| InspectedDestination::Tags(backend.clone())),
                     }
                 })
                 .collect();
@@ -183,13 +193,16 @@ impl<'a> Policies<'a> {
                 continue;
             }
             for host in attached.hosts {
-                let route = json!({"route": attached.route, "destinations": destinations});
+                let route = InspectedRoute {
+                    route: attached.route.to_owned(),
+                    destinations: destinations.clone(),
+                };
                 hosts.entry(host).or_default().push(route);
             }
         }
         let hosts = hosts.into_iter();
         hosts
-            .map(|(host, routes)| json!({"hostName": host, "routes": routes}))
+            .map(|(host_name, routes)| InspectedHost { host_name, routes })
             .collect()
     }
 
@@ -235,19 +248,39 @@ impl<'a> Policies<'a> {
 
     /// Returns a sidecar's attachment points with their policies. If `only` is set, returns just
     /// the attachment points of this policy.
-    fn attachments(&self, networking: &Networking, only: Option<&ResourceKey>) -> Vec<Value> {
+    fn attachments(
+        &self,
+        networking: &Networking,
+        only: Option<&ResourceKey>,
+    ) -> Vec<PolicyAttachment> {
         let all = attachments(&self.tables, networking).into_iter();
         let selected =
             all.filter(|attachment| only.is_none_or(|only| attachment.policies.contains(only)));
         let points = selected.map(|attachment| {
-            let matched = only
+            let matched_policies = only
                 .is_none()
                 .then(|| self.metadata_lists_by_kind(&attachment.policies));
-            let mut point: Map<String, Value> = attachment.into_json();
-            point.extend(matched.map(|matched| ("matchedPolicies".to_owned(), matched)));
-            point.into()
+            PolicyAttachment {
+                matched_policies,
+                ..attachment.into_point()
+            }
         });
         points.collect()
+    }
+}
+
+/// Returns the list item for a Dataplane, without details.
+pub(super) fn matched(dataplane: &ResourceKey) -> MatchedDataplane {
+    MatchedDataplane {
+        dataplane: name_of(dataplane),
+        ..MatchedDataplane::default()
+    }
+}
+
+fn name_of(key: &ResourceKey) -> MeshScopedName {
+    MeshScopedName {
+        mesh: key.mesh.clone(),
+        name: key.name.clone(),
     }
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value, json};
+use torii_api_types::inspect::{
+    AgentVersionInfo, DataplaneOverview, EnvoyVersionInfo, ProxyInsight, ProxySubscription,
+    ProxySubscriptionStatus, ProxyVersions, ResponseCounts,
+};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 use torii_resource::kinds::Dataplane;
@@ -12,7 +15,7 @@ use torii_store::View;
 
 use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone};
 
-use super::document::{self, Health, format_time};
+use super::document::{self, Health, to_time};
 use super::gateway::Gateways;
 
 /// Reported proxies, indexed by zone and `mesh/name`.
@@ -49,15 +52,19 @@ impl<'a> Proxies<'a> {
         self.0.get(&(zone, id.as_str())).copied()
     }
 
-    pub(super) fn overview(&self, dataplane: &Resource, local_zone: &str) -> Value {
-        self.overview_as("dataplane", dataplane, local_zone)
+    pub(super) fn overview(&self, dataplane: &Resource, local_zone: &str) -> DataplaneOverview {
+        let (metadata, spec) = document::overview(dataplane);
+        DataplaneOverview {
+            metadata,
+            dataplane: spec,
+            dataplane_insight: self.insight(dataplane, local_zone),
+        }
     }
 
-    /// Returns the overview of any kind of proxy, with its spec under `field`.
-    pub(super) fn overview_as(&self, field: &str, proxy: &Resource, local_zone: &str) -> Value {
-        let insight = self.find(proxy, local_zone);
-        let insight = insight.map(|(zone, proxy)| proxy_insight(zone, proxy, local_zone));
-        document::overview(proxy, field, insight)
+    /// Returns the connection state of any kind of proxy, if its zone reports it.
+    pub(super) fn insight(&self, proxy: &Resource, local_zone: &str) -> Option<ProxyInsight> {
+        let (zone, proxy) = self.find(proxy, local_zone)?;
+        Some(proxy_insight(zone, proxy, local_zone))
     }
 
     /// Returns the health as Kuma clients compute it (control-plane-api §6.2). For a gateway, only
@@ -104,7 +111,7 @@ fn is_online(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -> bo
         && !matches!(proxy.state, ProxyState::Disconnected | ProxyState::Unknown)
 }
 
-fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -> Value {
+fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -> ProxyInsight {
     let disconnected_at = proxy
         .disconnected_since_unix_ms
         .max(zone.disconnected_at_unix_ms);
@@ -119,34 +126,34 @@ fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -
         .into_iter()
         .find(|at| *at > 0)
         .unwrap_or_default();
-    let mut subscription = Map::new();
-    let mut put = |field: &str, value: Value| subscription.insert(field.to_owned(), value);
-    put("id", format!("{}/{}", zone.name, proxy.id).into());
-    put("controlPlaneInstanceId", zone.name.as_str().into());
-    put("connectTime", format_time(connected_at));
-    if !is_online(zone, proxy, local_zone) {
-        put(
-            "disconnectTime",
-            format_time(disconnected_at.max(connected_at)),
-        );
-    }
     let rejected = proxy.rejections.len();
-    let mut total = Map::new();
-    if rejected > 0 {
-        total.insert("responsesRejected".to_owned(), rejected.to_string().into());
+    let version = || ProxyVersions {
+        kuma_dp: AgentVersionInfo {
+            version: UNKNOWN.to_owned(),
+            kuma_cp_compatible: true,
+        },
+        envoy: EnvoyVersionInfo {
+            version: proxy.envoy_version.clone(),
+            kuma_dp_compatible: true,
+        },
+    };
+    let subscription = ProxySubscription {
+        id: format!("{}/{}", zone.name, proxy.id),
+        control_plane_instance_id: zone.name.clone(),
+        connect_time: to_time(connected_at),
+        disconnect_time: (!is_online(zone, proxy, local_zone))
+            .then(|| to_time(disconnected_at.max(connected_at))),
+        status: ProxySubscriptionStatus {
+            total: ResponseCounts {
+                responses_rejected: (rejected > 0).then(|| rejected.to_string()),
+            },
+            ..ProxySubscriptionStatus::default()
+        },
+        version: (!proxy.envoy_version.is_empty()).then(version),
+    };
+    ProxyInsight {
+        subscriptions: vec![subscription],
     }
-    put(
-        "status",
-        json!({"total": total, "cds": {}, "eds": {}, "lds": {}, "rds": {}}),
-    );
-    if !proxy.envoy_version.is_empty() {
-        let version = json!({
-            "kumaDp": {"version": UNKNOWN, "kumaCpCompatible": true},
-            "envoy": {"version": proxy.envoy_version, "kumaDpCompatible": true},
-        });
-        put("version", version);
-    }
-    json!({"subscriptions": [subscription]})
 }
 
 /// Returns the keys of the Dataplanes that use a MeshGateway.

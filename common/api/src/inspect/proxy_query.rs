@@ -3,18 +3,23 @@
 //! The proxy's zone computes the response. The global control plane serves the same routes and
 //! forwards each query to the zone.
 
+use std::fmt;
+use std::sync::Arc;
+
 use axum::Extension;
-use axum::extract::Path;
 use axum::response::Response;
-use axum::routing::{get, post};
-use http::Method;
+use futures::future::BoxFuture;
+use torii_api_types::parameters::{ConfigDumpParameter, ZoneParameter};
+use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_auth::Action;
 use torii_proto::torii::status::v1::query::Subject;
 use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery};
-use torii_resource::Kind;
+use torii_resource::Kind as _;
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
+use utoipa_axum::routes;
 
 use crate::authn::request::AuthenticatedRequest;
+use crate::server::path::UrlPath;
 use crate::server::problem::Problem;
 use crate::server::routes::Routes;
 
@@ -32,52 +37,57 @@ pub trait ProxyQuerySource: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Response, Problem>> + Send;
 }
 
-/// Returns the routes. Their handlers require a [`ProxyQuerySource`] extension of type `I`.
-pub fn routes<I: ProxyQuerySource>() -> Routes {
-    let read = || [(Method::GET, Action::ReadProxyConfig)];
-    // POST, because the headers of the request to explain must not appear in a URL.
-    let explain = || [(Method::POST, Action::ReadProxyConfig)];
+type ErasedQuery =
+    dyn Fn(Subject, Option<String>) -> BoxFuture<'static, Result<Response, Problem>> + Send + Sync;
+
+/// Request extension through which handlers run queries.
+#[derive(Clone)]
+pub struct ProxyQueries(Arc<ErasedQuery>);
+
+impl ProxyQueries {
+    /// Sends all queries to `source`.
+    pub fn new(source: impl ProxyQuerySource) -> Self {
+        Self(Arc::new(move |subject, zone| {
+            let source = source.clone();
+            Box::pin(async move { source.query(subject, zone.as_deref()).await })
+        }))
+    }
+}
+
+impl fmt::Debug for ProxyQueries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ProxyQueries")
+    }
+}
+
+/// Returns the routes. Their handlers require a [`ProxyQueries`] extension.
+pub fn routes() -> Routes {
+    const READ: Action = Action::ReadProxyConfig;
     Routes::new()
-        .route(
-            "/torii/explain",
-            explain(),
-            post(explain_gateway_request::<I>),
-        )
-        .route(
-            "/torii/explain/client",
-            explain(),
-            post(explain_client_request::<I>),
-        )
-        .route(
-            "/torii/proxies/{mesh}/{name}/config",
-            read(),
-            get(config_by_name::<I>),
-        )
-        .route(
-            "/meshes/{mesh}/dataplanes/{name}/_config",
-            read(),
-            get(config_by_type::<I>),
-        )
-        .route(
-            "/meshes/{mesh}/dataplanes/{name}/xds",
-            read(),
-            get(config_dump::<I>),
-        )
-        .route(
-            "/zoneingresses/{name}/xds",
-            read(),
-            get(zone_proxy_config_dump::<I, ZoneIngress>),
-        )
-        .route(
-            "/zoneegresses/{name}/xds",
-            read(),
-            get(zone_proxy_config_dump::<I, ZoneEgress>),
-        )
+        .route(READ, || routes!(explain_gateway_request))
+        .route(READ, || routes!(explain_client_request))
+        .route(READ, || routes!(config_by_name))
+        .route(READ, || routes!(config_by_type))
+        .route(READ, || routes!(dataplane_dump))
+        .route(READ, || routes!(ingress_dump))
+        .route(READ, || routes!(egress_dump))
 }
 
 /// Explains how a gateway would handle a request.
-async fn explain_gateway_request<I: ProxyQuerySource>(
-    source: Extension<I>,
+///
+/// The method is POST, because the headers of that request must not appear in a URL.
+#[utoipa::path(
+    post, path = "/torii/explain", operation_id = "explainGatewayRequest", tag = "Proxies",
+    params(ZoneParameter),
+    request_body = Object,
+    responses(
+        (status = 200, description = "The explanation.", body = Object),
+        (status = 404, description = "No proxy matches."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn explain_gateway_request(
+    source: Extension<ProxyQueries>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let subject = Subject::GatewayRequest(limited_body(&request)?);
@@ -85,8 +95,18 @@ async fn explain_gateway_request<I: ProxyQuerySource>(
 }
 
 /// Explains how a sidecar would handle an application's outbound request.
-async fn explain_client_request<I: ProxyQuerySource>(
-    source: Extension<I>,
+#[utoipa::path(
+    post, path = "/torii/explain/client", operation_id = "explainClientRequest", tag = "Proxies",
+    params(ZoneParameter),
+    request_body = Object,
+    responses(
+        (status = 200, description = "The explanation.", body = Object),
+        (status = 404, description = "No proxy matches."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn explain_client_request(
+    source: Extension<ProxyQueries>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let subject = Subject::ClientRequest(limited_body(&request)?);
@@ -94,49 +114,131 @@ async fn explain_client_request<I: ProxyQuerySource>(
 }
 
 /// Returns a proxy's desired Envoy configuration in the format of `torii inspect proxy`.
-async fn config_by_name<I: ProxyQuerySource>(
-    source: Extension<I>,
-    proxy: Path<(String, String)>,
+///
+/// For a zone ingress or egress, `mesh` is `ZoneIngress` or `ZoneEgress`.
+#[utoipa::path(
+    get,
+    path = "/torii/proxies/{mesh}/{name}/config",
+    operation_id = "getProxyConfig",
+    tag = "Proxies",
+    params(ZoneParameter),
+    responses(
+        (status = 200, description = "The configuration.", body = ProxyConfig),
+        (status = 404, description = "The proxy does not exist or is not connected."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn config_by_name(
+    source: Extension<ProxyQueries>,
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    run_query(source, config_subject(proxy, ConfigForm::ByName), &request).await
+    let subject = config_subject(mesh, name, ConfigForm::ByName);
+    run_query(source, subject, &request).await
 }
 
-/// Returns the desired configuration keyed by type and name (control-plane-api §9.3).
-async fn config_by_type<I: ProxyQuerySource>(
-    source: Extension<I>,
-    proxy: Path<(String, String)>,
+/// Returns a Dataplane's desired Envoy configuration by type and name (control-plane-api §9.3).
+#[utoipa::path(
+    get,
+    path = "/meshes/{mesh}/dataplanes/{name}/_config",
+    operation_id = "getDataplaneConfig",
+    tag = "Proxies",
+    params(ZoneParameter),
+    responses(
+        (status = 200, description = "The configuration.", body = ProxyConfigByType),
+        (status = 404, description = "The proxy does not exist or is not connected."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn config_by_type(
+    source: Extension<ProxyQueries>,
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    run_query(source, config_subject(proxy, ConfigForm::ByType), &request).await
+    let subject = config_subject(mesh, name, ConfigForm::ByType);
+    run_query(source, subject, &request).await
 }
 
-/// Returns the desired configuration in the format of Envoy's `/config_dump`
-/// (control-plane-api §9.2). It stands in for Envoy's admin API, which other users on the proxy's
-/// host cannot access.
-async fn config_dump<I: ProxyQuerySource>(
-    source: Extension<I>,
-    proxy: Path<(String, String)>,
+/// Returns a Dataplane's desired configuration in the format of Envoy's `/config_dump`.
+///
+/// It stands in for Envoy's admin API, which other users on the proxy's host cannot access
+/// (control-plane-api §9.2).
+#[utoipa::path(
+    get,
+    path = "/meshes/{mesh}/dataplanes/{name}/xds",
+    operation_id = "getDataplaneConfigDump",
+    tag = "Proxies",
+    params(ZoneParameter, ConfigDumpParameter),
+    responses(
+        (status = 200, description = "The configuration.", body = EnvoyConfigDump),
+        (status = 404, description = "The proxy does not exist or is not connected."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn dataplane_dump(
+    source: Extension<ProxyQueries>,
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let form = match request.parameter("include_eds") {
+    let subject = config_subject(mesh, name, dump_form(&request));
+    run_query(source, subject, &request).await
+}
+
+/// Returns a ZoneIngress's desired configuration in the format of Envoy's `/config_dump`.
+#[utoipa::path(
+    get,
+    path = "/zoneingresses/{name}/xds",
+    operation_id = "getZoneIngressConfigDump",
+    tag = "Proxies",
+    params(ZoneParameter, ConfigDumpParameter),
+    responses(
+        (status = 200, description = "The configuration.", body = EnvoyConfigDump),
+        (status = 404, description = "The proxy does not exist or is not connected."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn ingress_dump(
+    source: Extension<ProxyQueries>,
+    UrlPath(name): UrlPath<String>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let kind = ZoneIngress::DESCRIPTOR.name.to_owned();
+    let subject = config_subject(kind, name, dump_form(&request));
+    run_query(source, subject, &request).await
+}
+
+/// Returns a ZoneEgress's desired configuration in the format of Envoy's `/config_dump`.
+#[utoipa::path(
+    get,
+    path = "/zoneegresses/{name}/xds",
+    operation_id = "getZoneEgressConfigDump",
+    tag = "Proxies",
+    params(ZoneParameter, ConfigDumpParameter),
+    responses(
+        (status = 200, description = "The configuration.", body = EnvoyConfigDump),
+        (status = 404, description = "The proxy does not exist or is not connected."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn egress_dump(
+    source: Extension<ProxyQueries>,
+    UrlPath(name): UrlPath<String>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let kind = ZoneEgress::DESCRIPTOR.name.to_owned();
+    let subject = config_subject(kind, name, dump_form(&request));
+    run_query(source, subject, &request).await
+}
+
+fn dump_form(request: &AuthenticatedRequest) -> ConfigForm {
+    match request.parameter("include_eds") {
         Some("true") => ConfigForm::DumpWithEndpoints,
         _ => ConfigForm::Dump,
-    };
-    run_query(source, config_subject(proxy, form), &request).await
+    }
 }
 
-/// Returns the config dump of a zone ingress or egress, which uses its kind in place of the mesh.
-async fn zone_proxy_config_dump<I: ProxyQuerySource, K: Kind>(
-    source: Extension<I>,
-    Path(name): Path<String>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    let proxy = (K::DESCRIPTOR.name.to_owned(), name);
-    config_dump(source, Path(proxy), request).await
-}
-
-fn config_subject(Path((mesh, name)): Path<(String, String)>, form: ConfigForm) -> Subject {
+/// Returns a query for a proxy's configuration. A zone ingress or egress uses its kind as `mesh`.
+fn config_subject(mesh: String, name: String, form: ConfigForm) -> Subject {
     Subject::Config(ConfigQuery {
         mesh,
         name,
@@ -144,13 +246,13 @@ fn config_subject(Path((mesh, name)): Path<(String, String)>, form: ConfigForm) 
     })
 }
 
-async fn run_query<I: ProxyQuerySource>(
-    Extension(source): Extension<I>,
+async fn run_query(
+    Extension(queries): Extension<ProxyQueries>,
     subject: Subject,
     request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadProxyConfig)?;
-    source.query(subject, request.parameter("zone")).await
+    queries.0(subject, request.parameter("zone").map(str::to_owned)).await
 }
 
 fn limited_body(request: &AuthenticatedRequest) -> Result<Vec<u8>, Problem> {

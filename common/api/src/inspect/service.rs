@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use torii_api_types::inspect::{ProxyCounts, ResourceMetadata, ServiceInsight};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_resource::kinds::{Dataplane, ExternalService};
 use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{Kind as _, Resource};
 
 use super::InspectContext;
-use super::document::{self, HealthCounts};
+use super::document;
 use super::proxy::{Proxies, networking};
 
 /// Aggregated state of one service in a mesh.
 #[derive(Debug, Default)]
 struct Service {
-    health_counts: HealthCounts,
+    health_counts: ProxyCounts,
     zones: BTreeSet<String>,
     /// Kuma's `serviceType`. Empty for internal services.
     service_type: &'static str,
@@ -28,26 +28,18 @@ pub(super) fn insights(
     context: &InspectContext,
     proxies: &Proxies<'_>,
     mesh: &Resource,
-) -> Vec<Value> {
+) -> Vec<ServiceInsight> {
     let services = mesh_services(context, proxies, &mesh.key.name);
-    let documents = services.into_iter().map(|(name, service)| {
-        let mut document = document::insight_metadata("ServiceInsight", mesh, &name);
-        document.insert("mesh".to_owned(), mesh.key.name.as_str().into());
-        document.insert("status".to_owned(), service.status().into());
-        document.insert("dataplanes".to_owned(), service.health_counts.to_json());
-        for (field, text) in [
-            ("serviceType", service.service_type),
-            ("addressPort", service.address.as_str()),
-        ] {
-            if !text.is_empty() {
-                document.insert(field.to_owned(), text.into());
-            }
-        }
-        if !service.zones.is_empty() {
-            let zones: Vec<_> = service.zones.into_iter().collect();
-            document.insert("zones".to_owned(), zones.into());
-        }
-        Value::Object(document)
+    let documents = services.into_iter().map(|(name, service)| ServiceInsight {
+        metadata: ResourceMetadata {
+            mesh: Some(mesh.key.name.clone()),
+            ..document::insight_metadata("ServiceInsight", mesh, &name)
+        },
+        status: service.status().to_owned(),
+        dataplanes: service.health_counts,
+        service_type: service.service_type.to_owned(),
+        address_port: service.address,
+        zones: service.zones.into_iter().collect(),
     });
     documents.collect()
 }
@@ -72,13 +64,13 @@ impl Service {
     fn status(&self) -> &'static str {
         match self.health_counts {
             _ if self.service_type == EXTERNAL => "not_available",
-            HealthCounts {
+            ProxyCounts {
                 online: 0,
-                degraded: 0,
+                partially_degraded: 0,
                 ..
             } => "offline",
-            HealthCounts {
-                degraded: 0,
+            ProxyCounts {
+                partially_degraded: 0,
                 offline: 0,
                 ..
             } => "online",
@@ -116,7 +108,7 @@ fn mesh_services(
             service.service_type = service_type;
             service.zones.extend(tags.get(ZONE).cloned());
             if counted.insert(name) {
-                service.health_counts.add(health);
+                health.add_to(&mut service.health_counts);
             }
         }
     }

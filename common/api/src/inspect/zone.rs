@@ -1,61 +1,67 @@
 //! Builds zone overviews.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, json};
+use torii_api_types::inspect::{
+    ResourceMetadata, ZoneInsight, ZoneOverview, ZoneSubscription, ZoneSubscriptionStatus,
+    ZoneVersionInfo, ZoneVersions,
+};
+use torii_api_types::status::ReportedZone;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone as ZoneKind;
 use torii_store::View;
 
-use torii_api_types::status::ReportedZone;
-
-use super::document::{self, format_time};
+use super::document::{self, to_time};
 
 /// Returns the Zone resource, if there is one, with its connection state.
-pub(super) fn overview(view: &View, zone: &ReportedZone) -> Value {
-    let insight = insight(zone);
-    match view.get(&ResourceKey::of::<ZoneKind>("", &zone.name)) {
-        Some(resource) => document::overview(resource, "zone", insight),
+pub(super) fn overview(view: &View, zone: &ReportedZone) -> ZoneOverview {
+    let (metadata, spec) = match view.get(&ResourceKey::of::<ZoneKind>("", &zone.name)) {
+        Some(resource) => document::overview(resource),
         // A zone control plane has no Zone resource for itself.
-        None => json!({
-            "type": "ZoneOverview",
-            "name": zone.name,
-            "creationTime": format_time(zone.connected_at_unix_ms),
-            "modificationTime": format_time(zone.connected_at_unix_ms),
-            "zone": {},
-            "zoneInsight": insight,
-        }),
+        None => {
+            let metadata = ResourceMetadata {
+                r#type: "ZoneOverview".to_owned(),
+                name: zone.name.clone(),
+                creation_time: to_time(zone.connected_at_unix_ms),
+                modification_time: to_time(zone.connected_at_unix_ms),
+                ..ResourceMetadata::default()
+            };
+            (metadata, Map::new())
+        }
+    };
+    ZoneOverview {
+        metadata,
+        zone: spec,
+        zone_insight: insight(zone),
     }
 }
 
 /// Returns `None` if the zone is not known to have ever connected.
-fn insight(zone: &ReportedZone) -> Option<Value> {
+fn insight(zone: &ReportedZone) -> Option<ZoneInsight> {
     if zone.connected_at_unix_ms == 0 {
         return None;
     }
-    let mut subscription = Map::new();
-    let mut put = |field: &str, value: Value| subscription.insert(field.to_owned(), value);
-    put(
-        "id",
-        format!("{}-{}", zone.name, zone.connected_at_unix_ms).into(),
-    );
-    put("globalInstanceId", zone.node.as_str().into());
-    put("connectTime", format_time(zone.connected_at_unix_ms));
-    if zone.connected != Some(true) {
-        put(
-            "disconnectTime",
-            format_time(zone.disconnected_at_unix_ms.max(zone.connected_at_unix_ms)),
-        );
-    }
-    put("status", json!({"total": {}, "stat": {}}));
-    put(
-        "version",
-        json!({"kumaCp": {"version": zone.version, "kumaCpGlobalCompatible": true}}),
-    );
     // kumactl reads the store type from this field.
     let config = match zone.kind.as_str() {
         "torii" => json!({"store": {"type": "torii"}}),
         _ => json!({}),
     };
-    put("config", config.to_string().into());
-    put("authTokenProvided", zone.authenticated.into());
-    Some(json!({"subscriptions": [subscription]}))
+    let disconnected_at = zone.disconnected_at_unix_ms.max(zone.connected_at_unix_ms);
+    let subscription = ZoneSubscription {
+        id: format!("{}-{}", zone.name, zone.connected_at_unix_ms),
+        global_instance_id: zone.node.clone(),
+        connect_time: to_time(zone.connected_at_unix_ms),
+        disconnect_time: (zone.connected != Some(true)).then(|| to_time(disconnected_at)),
+        status: ZoneSubscriptionStatus::default(),
+        version: ZoneVersions {
+            kuma_cp: ZoneVersionInfo {
+                version: zone.version.clone(),
+                kuma_cp_global_compatible: true,
+            },
+        },
+        config: config.to_string(),
+        auth_token_provided: zone.authenticated,
+    };
+    Some(ZoneInsight {
+        subscriptions: vec![subscription],
+    })
 }

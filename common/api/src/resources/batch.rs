@@ -1,9 +1,10 @@
 //! `PUT /torii/resources`: applies several YAML or JSON documents atomically, in one revision. With
 //! `?dryRun=true`, reports the outcome without writing.
 
-use axum::response::{IntoResponse, Response};
-use http::{Method, StatusCode};
+use axum::response::Response;
+use http::StatusCode;
 pub use torii_api_types::batch::{AppliedBatch, AppliedDocument};
+use torii_api_types::parameters::{DryRunParameter, WriteHeaders};
 use torii_auth::Action;
 use torii_resource::format::ParsedDocument;
 use torii_resource::violation::MAX_LISTED;
@@ -23,17 +24,20 @@ use crate::{
 
 const TITLE: &str = "Could not process the resources";
 
-/// Applies the documents in the request body.
-pub(crate) async fn apply(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::PUT {
-        return http_errors::method_not_allowed("PUT");
-    }
-    try_apply(&request)
-        .await
-        .unwrap_or_else(IntoResponse::into_response)
-}
-
-async fn try_apply(request: &AuthenticatedRequest) -> Result<Response, RequestRejection> {
+/// Applies several resources atomically, in one revision.
+///
+/// The body has YAML or JSON documents of any kinds, in Universal or Kubernetes format. If any
+/// document is rejected, nothing is written.
+#[utoipa::path(
+    put, path = "/torii/resources", operation_id = "applyResources", tag = "Changes",
+    params(DryRunParameter, WriteHeaders),
+    request_body(content((String = "application/yaml"), (Object = "application/json"))),
+    responses(
+        (status = 200, description = "The outcome of each document.", body = AppliedBatch),
+        (status = 404), (status = 405), (status = 409), (status = 415),
+    ),
+)]
+pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
     http_errors::require_yaml_or_json(&request.headers)?;
     // Reject read-only clients before parsing. Per-kind permissions are checked once the kinds are
     // known.
@@ -45,7 +49,7 @@ async fn try_apply(request: &AuthenticatedRequest) -> Result<Response, RequestRe
     if batch.intents.is_empty() && batch.violations.is_empty() {
         return Err(Problem::bad_request("request body contains no documents").into());
     }
-    Ok(execute(request, batch).await?)
+    Ok(execute(&request, batch).await?)
 }
 
 /// Applies a batch, or reports its outcome if the request is a dry run.

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use axum::extract::Path;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::Response;
 use http::StatusCode;
+use torii_api_types::parameters::{DryRunParameter, WriteHeaders};
 use torii_auth::{Action, TokenFamily};
 use torii_resource::kinds::{Config, GlobalSecret, Mesh};
 use torii_resource::meta::label;
@@ -23,24 +23,31 @@ use crate::resources::ownership::{self, Verb};
 use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::resources::precondition::Precondition;
 use crate::resources::read::{current_view, revision_unavailable, with_revision};
+use crate::server::path::UrlPath;
 use crate::server::problem::{Parameter, Problem};
 use crate::{authn::authz, resources::redact, server::json};
 
 const UNDO_TITLE: &str = "Could not undo the changes";
 
 /// Returns each changed resource that the caller may read, before and after the change.
+#[utoipa::path(
+    get, path = "/torii/changes/{revisions}", operation_id = "listChanges", tag = "Changes",
+    params(
+        (
+            "revisions" = String, Path, pattern = r"^[0-9]+(\.\.[0-9]+)?$",
+            description = "A revision (`12`), or a range that excludes its start (`12..20`)."
+        ),
+    ),
+    responses(
+        (status = 200, description = "The changed resources.", body = AppliedBatch),
+        (status = 410),
+    ),
+)]
 pub(crate) async fn changes(
-    Path(revisions): Path<String>,
+    UrlPath(revisions): UrlPath<String>,
     request: AuthenticatedRequest,
-) -> Response {
-    match try_changes(&request, &revisions).await {
-        Ok(response) => response,
-        Err(problem) => problem.into_response(),
-    }
-}
-
-async fn try_changes(request: &AuthenticatedRequest, revisions: &str) -> Result<Response, Problem> {
-    let changes = net_changes(request, revisions).await?;
+) -> Result<Response, Problem> {
+    let changes = net_changes(&request, &revisions).await?;
     let redaction = authz::redaction_mode(&request.identity);
     let readable = changes.iter().filter(|change| {
         let kind = registry::by_name(change.key.kind.as_str());
@@ -67,19 +74,29 @@ async fn try_changes(request: &AuthenticatedRequest, revisions: &str) -> Result<
     ))
 }
 
-/// Atomically reverts all changed resources in one new revision. With `?dryRun=true`, reports the
-/// outcome without writing.
-pub(crate) async fn undo(Path(revisions): Path<String>, request: AuthenticatedRequest) -> Response {
-    match try_undo(&request, &revisions).await {
-        Ok(response) => response,
-        Err(problem) => problem.into_response(),
-    }
-}
-
-async fn try_undo(request: &AuthenticatedRequest, revisions: &str) -> Result<Response, Problem> {
+/// Atomically reverts the changed resources in one new revision.
+#[utoipa::path(
+    post, path = "/torii/undo/{revisions}", operation_id = "undoChanges", tag = "Changes",
+    params(
+        (
+            "revisions" = String, Path, pattern = r"^[0-9]+(\.\.[0-9]+)?$",
+            description = "A revision (`12`), or a range that excludes its start (`12..20`)."
+        ),
+        DryRunParameter, WriteHeaders,
+    ),
+    responses(
+        (status = 200, description = "The outcome for each resource.", body = AppliedBatch),
+        (status = 404), (status = 405), (status = 410), (status = 412),
+        (status = 409, description = "There is nothing to undo, or a resource has changed again."),
+    ),
+)]
+pub(crate) async fn undo(
+    UrlPath(revisions): UrlPath<String>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     request.require(Action::WriteResource(Access::Open))?;
-    let mut changes = net_changes(request, revisions).await?;
-    let view = current_view(request).await?;
+    let mut changes = net_changes(&request, &revisions).await?;
+    let view = current_view(&request).await?;
     changes.retain(|change| {
         is_local_user_change(&request.api.mode, change) && !controls_access(&view, &change.key)
     });
@@ -111,7 +128,7 @@ async fn try_undo(request: &AuthenticatedRequest, revisions: &str) -> Result<Res
             )
         });
     }
-    batch::execute(request, ParsedBatch::from_intents(intents)).await
+    batch::execute(&request, ParsedBatch::from_intents(intents)).await
 }
 
 /// Returns whether a user made the change on this control plane. Self-registered proxies and

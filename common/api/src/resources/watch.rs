@@ -9,10 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use bytes::Bytes;
 use futures::stream;
-use http::{HeaderValue, Method, header};
+use http::{HeaderValue, header};
 use tokio::time::{Instant, timeout_at};
 pub use torii_api_types::watch::{WatchChange, WatchEvent};
 use torii_resource::redact::RedactionMode;
@@ -21,7 +21,7 @@ use torii_store::{Batch, StoreEvent, Watch};
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::server::problem::{Problem, title};
-use crate::{authn::authz, resources::read, resources::redact, server::http_errors};
+use crate::{authn::authz, resources::read, resources::redact};
 
 /// Number of encoded events cached for other watchers.
 const CACHE_CAPACITY: usize = 32;
@@ -66,33 +66,41 @@ impl WatchEventCache {
     }
 }
 
-/// Streams the changes after revision `after` (default: the current one) to the given kinds
-/// (default: all that the caller may read).
-pub(crate) async fn watch(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::GET {
-        return http_errors::method_not_allowed("GET");
-    }
-    match start_watch(&request) {
-        Ok((filter, watch)) => {
-            let initial_event = resync_if_rolled_back(&request, watch.last_revision()).await;
-            let reader = Reader {
-                initial_event,
-                ..Reader::new(watch, filter, Arc::clone(&request.api.watch_cache))
-            };
-            let lines = stream::unfold(Some(reader), |reader| async {
-                let mut reader = reader?;
-                let line = reader.next().await?;
-                Some((line, (!reader.ended).then_some(reader)))
-            });
-            let mut response = Response::new(Body::from_stream(request.while_authorized(lines)));
-            let content_type = HeaderValue::from_static("application/x-ndjson");
-            response
-                .headers_mut()
-                .insert(header::CONTENT_TYPE, content_type);
-            read::with_revision(response, request.api.store.view().revision())
-        }
-        Err(problem) => problem.into_response(),
-    }
+/// Streams committed changes, one revision per line.
+#[utoipa::path(
+    get, path = "/torii/watch", operation_id = "watchResources", tag = "Changes",
+    params(
+        ("after" = Option<u64>, Query, description = "Starts after this revision, not now."),
+        ("kind" = Option<Vec<String>>, Query, description = "Includes only these kinds."),
+    ),
+    responses(
+        (
+            status = 200, description = "A stream that ends only after a `resync` event.",
+            body = [WatchEvent], content_type = "application/x-ndjson"
+        ),
+    ),
+)]
+pub(crate) async fn watch(request: AuthenticatedRequest) -> Result<Response, Problem> {
+    let (filter, watch) = start_watch(&request)?;
+    let initial_event = resync_if_rolled_back(&request, watch.last_revision()).await;
+    let reader = Reader {
+        initial_event,
+        ..Reader::new(watch, filter, Arc::clone(&request.api.watch_cache))
+    };
+    let lines = stream::unfold(Some(reader), |reader| async {
+        let mut reader = reader?;
+        let line = reader.next().await?;
+        Some((line, (!reader.ended).then_some(reader)))
+    });
+    let mut response = Response::new(Body::from_stream(request.while_authorized(lines)));
+    let content_type = HeaderValue::from_static("application/x-ndjson");
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
+    Ok(read::with_revision(
+        response,
+        request.api.store.view().revision(),
+    ))
 }
 
 /// Returns a snapshot event if the client has seen a revision that the store has since lost. This

@@ -6,7 +6,7 @@ use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
 /// Builds a JSON response in Kuma's format.
-pub fn response(status: StatusCode, value: &impl Serialize) -> Response {
+pub(crate) fn response(status: StatusCode, value: &impl Serialize) -> Response {
     let mut body = Vec::with_capacity(512);
     let formatter = serde_json::ser::PrettyFormatter::with_indent(b" ");
     let mut serializer = serde_json::Serializer::with_formatter(&mut body, formatter);

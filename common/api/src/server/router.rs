@@ -1,29 +1,30 @@
 //! Builds the API router from the system routes and the routes of every registered kind.
 
+use std::sync::Arc;
+
 use axum::Router;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use axum::routing::any;
 use http::uri::PathAndQuery;
 use http::{Method, Uri};
 use torii_auth::Action;
-use torii_resource::registry::KINDS;
-use torii_resource::{Access, Descriptor, Scope};
+use torii_resource::Access;
 use torii_runtime::RejectionLog;
 use tower::Layer as _;
 use tower::util::MapRequestLayer;
+use utoipa_axum::routes;
 
+use crate::admin::{audit, index, maintenance};
 use crate::api::Api;
 use crate::authn::authn_layer::require_authentication;
-use crate::authn::request::AuthenticatedRequest;
+use crate::inspect::hostnames;
+use crate::resources::{batch, history, watch};
+use crate::server::openapi::{self, ServedDocument};
 use crate::server::problem::Problem;
 use crate::server::routes::Routes;
-use crate::{
-    admin::audit, admin::index, admin::maintenance, inspect::hostnames, resources::batch,
-    resources::history, resources::item, resources::read, resources::watch, server::http_errors,
-    tokens, tokens::token_lifecycle,
-};
+use crate::server::{http_errors, kind_routes};
+use crate::tokens::{self, token_lifecycle};
 
 /// Returns the router of the REST API.
 pub fn router(api: Api) -> Router {
@@ -33,7 +34,10 @@ pub fn router(api: Api) -> Router {
 /// Returns the router with `extra` routes added, behind the same authentication and timeout.
 pub fn router_with(api: Api, extra: Routes) -> Router {
     let server = if api.scheme == "https" { "api" } else { "http" };
-    let router = routes(extra)
+    let routes = routes(extra);
+    let document = ServedDocument::new(routes.descriptions(), Arc::clone(&api.mode));
+    let router = routes
+        .with_extension(document)
         .into_router()
         .fallback(|| async { http_errors::not_found() })
         .with_state(api.clone());
@@ -46,212 +50,46 @@ pub fn router_with(api: Api, extra: Routes) -> Router {
 
 /// Merges `extra` with the system routes and the routes of every registered kind.
 pub fn routes(extra: Routes) -> Routes {
-    let mut routes = system_routes().merge(extra);
-    for kind in KINDS {
-        if kind.descriptor.access != Access::Internal {
-            routes = kind_routes(routes, &kind.descriptor);
-        }
-    }
-    routes
+    system_routes().merge(extra).merge(kind_routes::routes())
 }
 
 fn system_routes() -> Routes {
-    const READ: [(Method, Action); 1] = [(Method::GET, Action::ReadIndex)];
+    const READ: Action = Action::ReadResource(Access::Open);
+    const WRITE: Action = Action::WriteResource(Access::Open);
     Routes::new()
-        .route(
-            "/",
-            READ,
-            any(|request: AuthenticatedRequest| async move {
-                index::respond_to_get(&request, Action::ReadIndex, index::index)
-            }),
-        )
-        .route(
-            "/config",
-            [(Method::GET, Action::ReadControlPlaneConfig)],
-            any(|request: AuthenticatedRequest| async move {
-                index::respond_to_get(
-                    &request,
-                    Action::ReadControlPlaneConfig,
-                    index::configuration,
-                )
-            }),
-        )
-        .route(
-            "/who-am-i",
-            READ,
-            any(|request: AuthenticatedRequest| async move {
-                index::respond_to_get(&request, Action::ReadIndex, index::who_am_i)
-            }),
-        )
-        .route(
-            "/_resources",
-            READ,
-            any(|request: AuthenticatedRequest| async move {
-                index::respond_to_get(&request, Action::ReadIndex, index::kinds)
-            }),
-        )
-        .route(
-            "/tokens/dataplane",
-            [(Method::POST, Action::GenerateDataplaneToken)],
-            any(tokens::issue_dataplane_token),
-        )
-        .route(
-            "/tokens/zone",
-            [(Method::POST, Action::GenerateZoneToken)],
-            any(tokens::issue_zone_token),
-        )
-        .route(
-            "/tokens/user",
-            [(Method::POST, Action::GenerateUserToken)],
-            any(tokens::issue_user_token),
-        )
-        .route(
-            "/torii/tokens",
-            [(Method::GET, Action::ReadAudit)],
-            any(token_lifecycle::list),
-        )
-        .route(
-            "/torii/tokens/revoke",
-            [(Method::POST, Action::GenerateUserToken)],
-            any(token_lifecycle::revoke),
-        )
-        .route(
-            "/torii/tokens/keys",
-            [(Method::POST, Action::GenerateUserToken)],
-            any(token_lifecycle::rotate),
-        )
-        .route(
-            "/torii/resources",
-            [(Method::PUT, Action::WriteResource(Access::Open))],
-            any(batch::apply),
-        )
-        .route(
-            "/torii/changes/{revisions}",
-            [(Method::GET, Action::ReadResource(Access::Open))],
-            any(history::changes),
-        )
-        .route(
-            "/torii/undo/{revisions}",
-            [(Method::POST, Action::WriteResource(Access::Open))],
-            any(history::undo),
-        )
-        .route(
-            "/torii/watch",
-            [(Method::GET, Action::ReadResource(Access::Open))],
-            any(watch::watch),
-        )
-        .route(
-            "/torii/hostnames",
-            [(Method::GET, Action::ReadResource(Access::Open))],
-            any(hostnames::read),
-        )
-        .route(
-            "/torii/audit",
-            [(Method::GET, Action::ReadAudit)],
-            any(audit::read),
-        )
-        .route(
-            "/torii/snapshot",
-            [(Method::GET, Action::ManageStore)],
-            any(maintenance::snapshot),
-        )
-        .route(
-            "/torii/keys",
-            [
-                (Method::GET, Action::ManageStore),
-                (Method::POST, Action::ManageStore),
-            ],
-            any(maintenance::keys),
-        )
-        .route(
-            "/torii/compact",
-            [(Method::POST, Action::ManageStore)],
-            any(maintenance::compact),
-        )
-}
-
-fn kind_routes(mut routes: Routes, kind: &'static Descriptor) -> Routes {
-    let read = (Method::GET, Action::ReadResource(kind.access));
-    let write = |method| (method, Action::WriteResource(kind.access));
-    let item_methods = || [write(Method::PUT), write(Method::DELETE), read.clone()];
-    let list_methods = || [read.clone()];
-    for path in std::iter::once(&kind.plural).chain(kind.aliases) {
-        routes = routes.route(
-            &format!("/{path}"),
-            list_methods(),
-            any(move |request: AuthenticatedRequest| async move {
-                handle_list(kind, None, &request).await
-            }),
-        );
-        routes = match kind.scope {
-            Scope::Global => routes.route(
-                &format!("/{path}/{{name}}"),
-                item_methods(),
-                any(
-                    move |Path(name): Path<String>, request: AuthenticatedRequest| async move {
-                        handle_resource(kind, "", &name, &request).await
-                    },
-                ),
-            ),
-            Scope::Mesh => routes
-                .route(
-                    &format!("/meshes/{{mesh}}/{path}"),
-                    list_methods(),
-                    any(
-                        move |Path(mesh): Path<String>, request: AuthenticatedRequest| async move {
-                            handle_list(kind, Some(&mesh), &request).await
-                        },
-                    ),
-                )
-                .route(
-                    &format!("/meshes/{{mesh}}/{path}/{{name}}"),
-                    item_methods(),
-                    any(
-                        move |Path((mesh, name)): Path<(String, String)>,
-                              request: AuthenticatedRequest| async move {
-                            handle_resource(kind, &mesh, &name, &request).await
-                        },
-                    ),
-                ),
-        };
-    }
-    routes
-}
-
-async fn handle_list(
-    kind: &Descriptor,
-    mesh: Option<&str>,
-    request: &AuthenticatedRequest,
-) -> Response {
-    if request.method != Method::GET {
-        return http_errors::method_not_allowed("GET");
-    }
-    if let Err(rejection) = http_errors::require_accepts_json(&request.headers) {
-        return rejection.into_response();
-    }
-    read::list(kind, mesh, request)
-        .await
-        .unwrap_or_else(IntoResponse::into_response)
-}
-
-async fn handle_resource(
-    kind: &Descriptor,
-    mesh: &str,
-    name: &str,
-    request: &AuthenticatedRequest,
-) -> Response {
-    if let Err(rejection) = http_errors::require_accepts_json(&request.headers) {
-        return rejection.into_response();
-    }
-    match request.method {
-        Method::GET => read::get(kind, mesh, name, request)
-            .await
-            .map_err(Into::into),
-        Method::PUT => item::put(kind, mesh, name, request).await,
-        Method::DELETE => item::delete(kind, mesh, name, request).await,
-        _ => return http_errors::method_not_allowed("PUT, DELETE, GET"),
-    }
-    .unwrap_or_else(IntoResponse::into_response)
+        .route(Action::ReadIndex, || routes!(index::index))
+        .route(Action::ReadControlPlaneConfig, || {
+            routes!(index::configuration)
+        })
+        .route(Action::ReadIndex, || routes!(index::who_am_i))
+        .route(Action::ReadIndex, || routes!(index::kinds))
+        .route(Action::ReadIndex, || routes!(openapi::serve))
+        .route(Action::GenerateDataplaneToken, || {
+            routes!(tokens::issue_dataplane_token)
+        })
+        .route(Action::GenerateZoneToken, || {
+            routes!(tokens::issue_zone_token)
+        })
+        .route(Action::GenerateUserToken, || {
+            routes!(tokens::issue_user_token)
+        })
+        .route(Action::ReadAudit, || routes!(token_lifecycle::list))
+        .route(Action::GenerateUserToken, || {
+            routes!(token_lifecycle::revoke)
+        })
+        .route(Action::GenerateUserToken, || {
+            routes!(token_lifecycle::rotate)
+        })
+        .route(WRITE, || routes!(batch::apply))
+        .route(READ, || routes!(history::changes))
+        .route(WRITE, || routes!(history::undo))
+        .route(READ, || routes!(watch::watch))
+        .route(READ, || routes!(hostnames::read))
+        .route(Action::ReadAudit, || routes!(audit::read))
+        .route(Action::ManageStore, || routes!(maintenance::snapshot))
+        .route(Action::ManageStore, || routes!(maintenance::list_keys))
+        .route(Action::ManageStore, || routes!(maintenance::rotate_keys))
+        .route(Action::ManageStore, || routes!(maintenance::compact))
 }
 
 /// Applies the request timeout. A read that times out has failed, but the outcome of a write is

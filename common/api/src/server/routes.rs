@@ -1,5 +1,9 @@
-//! Route table with the permission that each route requires. Used to build the router and to test
-//! every route.
+//! Route table. Each route has a handler, the permission that it requires and its OpenAPI
+//! description, so a route cannot be served without being described.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -7,12 +11,17 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
 use http::Method;
+use serde_json::Value;
 use torii_auth::{Action, Principal};
+use torii_resource::Mode;
+use utoipa::openapi::path::Operation;
+use utoipa::openapi::{Paths, RefOr, Schema};
+use utoipa_axum::router::UtoipaMethodRouter;
 
 use crate::api::Api;
 use crate::authn::authz;
-use crate::server::http_errors;
 use crate::server::problem::Problem;
+use crate::server::{http_errors, openapi};
 
 /// One method of one path, and the permission that it requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,13 +35,22 @@ pub struct RestRoute {
     pub action: Action,
 }
 
+/// Builds a route's operation for a control plane, and the schemas that it refers to. Descriptions
+/// are built on demand, because they take megabytes and most processes never serve them.
+pub(super) type Describe =
+    Arc<dyn Fn(&Mode) -> (Operation, Vec<(String, RefOr<Schema>)>) + Send + Sync>;
+
+#[derive(Clone)]
+struct Entry {
+    route: RestRoute,
+    handler: MethodRouter<Api>,
+    describe: Describe,
+}
+
 /// Routes with their required permissions. Unauthorized requests are rejected before their body is
 /// read, and unlisted methods get 405.
-#[derive(Clone, Debug, Default)]
-pub struct Routes {
-    router: Router<Api>,
-    list: Vec<RestRoute>,
-}
+#[derive(Clone, Default)]
+pub struct Routes(Vec<Entry>);
 
 impl Routes {
     /// Creates an empty route table.
@@ -40,47 +58,142 @@ impl Routes {
         Self::default()
     }
 
-    /// Adds a path with its handler, its methods and their required permissions.
+    /// Adds a handler that requires `action`. `annotated` is `|| routes!(handler)`, for a handler
+    /// whose `#[utoipa::path]` attribute gives its method, path and description.
+    ///
+    /// The description can omit the path parameters `mesh` and `name`, the errors that any request
+    /// can get, and the body of an error response.
+    ///
+    /// # Panics
+    /// Panics unless `annotated` has exactly one GET, PUT, POST or DELETE operation.
     #[must_use]
-    pub fn route<const N: usize>(
-        mut self,
-        path: &str,
-        methods: [(Method, Action); N],
-        handler: MethodRouter<Api>,
-    ) -> Self {
-        let routes = methods.map(|(method, action)| RestRoute {
-            method,
-            path: path.to_owned(),
-            action,
+    pub fn route(self, action: Action, annotated: fn() -> UtoipaMethodRouter<Api>) -> Self {
+        let (_, paths, handler) = annotated();
+        let (method, path, _) = only_operation(paths);
+        let describe = Arc::new(move |_: &Mode| {
+            let (schemas, paths, _) = annotated();
+            (only_operation(paths).2, schemas)
         });
-        let layer = middleware::from_fn_with_state(routes.to_vec(), authorize);
-        self.router = self.router.route(path, handler.layer(layer));
-        self.list.extend(routes);
+        self.with(
+            RestRoute {
+                method,
+                path,
+                action,
+            },
+            handler,
+            describe,
+        )
+    }
+
+    /// Serves the route that was added last at another path too.
+    #[must_use]
+    pub fn also_at(self, path: &str, operation_id: &'static str) -> Self {
+        let Some(Entry {
+            route,
+            handler,
+            describe,
+        }) = self.0.last().cloned()
+        else {
+            return self;
+        };
+        let describe = Arc::new(move |mode: &Mode| {
+            let (mut operation, schemas) = describe(mode);
+            operation.operation_id = Some(operation_id.to_owned());
+            (operation, schemas)
+        });
+        let path = path.to_owned();
+        self.with(RestRoute { path, ..route }, handler, describe)
+    }
+
+    pub(super) fn with(
+        mut self,
+        route: RestRoute,
+        handler: MethodRouter<Api>,
+        describe: Describe,
+    ) -> Self {
+        self.0.push(Entry {
+            route,
+            handler,
+            describe,
+        });
         self
     }
 
     /// Adds the routes of `other`.
     #[must_use]
     pub fn merge(mut self, other: Self) -> Self {
-        self.router = self.router.merge(other.router);
-        self.list.extend(other.list);
+        self.0.extend(other.0);
         self
     }
 
     /// Provides `value` to the handlers as an [`Extension`](axum::Extension).
     #[must_use]
-    pub fn with_extension<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
-        self.router = self.router.layer(axum::Extension(value));
-        self
+    pub fn with_extension<T: Clone + Send + Sync + 'static>(self, value: T) -> Self {
+        let entries = self.0.into_iter().map(|entry| Entry {
+            handler: entry.handler.layer(axum::Extension(value.clone())),
+            ..entry
+        });
+        Self(entries.collect())
     }
 
     /// Returns all routes in insertion order.
-    pub fn list(&self) -> &[RestRoute] {
-        &self.list
+    pub fn list(&self) -> Vec<RestRoute> {
+        self.0.iter().map(|entry| entry.route.clone()).collect()
+    }
+
+    /// Returns the OpenAPI document of these routes on a control plane.
+    pub fn openapi(&self, mode: &Mode) -> Value {
+        openapi::document(&self.descriptions(), mode)
+    }
+
+    pub(super) fn descriptions(&self) -> Vec<(RestRoute, Describe)> {
+        let entries = self.0.iter();
+        entries
+            .map(|entry| (entry.route.clone(), Arc::clone(&entry.describe)))
+            .collect()
     }
 
     pub(crate) fn into_router(self) -> Router<Api> {
-        self.router
+        let mut paths: BTreeMap<String, (Vec<RestRoute>, MethodRouter<Api>)> = BTreeMap::new();
+        for Entry { route, handler, .. } in self.0 {
+            let (routes, handlers) = paths.entry(route.path.clone()).or_default();
+            *handlers = std::mem::take(handlers).merge(handler);
+            routes.push(route);
+        }
+        paths
+            .into_iter()
+            .fold(Router::new(), |router, (path, (routes, handlers))| {
+                let layer = middleware::from_fn_with_state(routes, authorize);
+                router.route(&path, handlers.layer(layer))
+            })
+    }
+}
+
+impl fmt::Debug for Routes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.list()).finish()
+    }
+}
+
+#[expect(
+    clippy::panic,
+    reason = "routes are constant, so any test that builds them finds this"
+)]
+fn only_operation(paths: Paths) -> (Method, String, Operation) {
+    let mut operations = paths.paths.into_iter().flat_map(|(path, item)| {
+        let methods = [
+            (Method::GET, item.get),
+            (Method::PUT, item.put),
+            (Method::POST, item.post),
+            (Method::DELETE, item.delete),
+        ];
+        methods
+            .into_iter()
+            .filter_map(move |(method, operation)| Some((method, path.clone(), operation?)))
+    });
+    match (operations.next(), operations.next()) {
+        (Some(operation), None) => operation,
+        _ => panic!("a route must have exactly one operation"),
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use axum::response::{IntoResponse, Response};
-use http::{Method, StatusCode};
+use axum::response::Response;
+use http::StatusCode;
 use jiff::Timestamp;
 use prost::Message as _;
+use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
 pub use torii_api_types::tokens::{RevokeRequest, RotateRequest, RotateResponse, TokenList};
 use torii_auth::keys::{FIRST_ZONE_SERIAL, KeySecretRole};
 use torii_auth::{Action, TokenFamily};
@@ -19,59 +20,47 @@ use crate::resources::precondition::Precondition;
 use crate::resources::write::{self, MetadataUpdates};
 use crate::server::problem::{Problem, title};
 use crate::tokens::token_records::{self, TokenRecord};
-use crate::{resources::read, server::http_errors, server::json, tokens::sign};
+use crate::{resources::read, server::json, tokens::sign};
 
 /// Number of times that a revocation is retried after a concurrent change to the revocation list.
 const MAX_CONFLICT_RETRIES: usize = 5;
 
-/// `GET /torii/tokens`.
-pub(crate) async fn list(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::GET {
-        return http_errors::method_not_allowed("GET");
-    }
-    let response = async {
-        request.require(Action::ReadAudit)?;
-        let view = read::requested_view(&request).await?;
-        let tokens =
-            token_records::unexpired_tokens(&view, &request.api.keys.load(), Timestamp::now());
-        Ok(json::response(StatusCode::OK, &TokenList { tokens }))
-    };
-    response.await.unwrap_or_else(error_response)
+/// Lists the unexpired tokens that this control plane issued.
+#[utoipa::path(
+    get, path = "/torii/tokens", operation_id = "listTokens", tag = "Tokens",
+    params(ConsistencyParameter, RevisionParameter),
+    responses(
+        (status = 200, description = "The token records.", body = TokenList),
+        (status = 410),
+    ),
+)]
+pub(crate) async fn list(request: AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::ReadAudit)?;
+    let view = read::requested_view(&request).await?;
+    let tokens = token_records::unexpired_tokens(&view, &request.api.keys.load(), Timestamp::now());
+    Ok(json::response(StatusCode::OK, &TokenList { tokens }))
 }
 
-/// `POST /torii/tokens/revoke`.
-pub(crate) async fn revoke(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::POST {
-        return http_errors::method_not_allowed("POST");
-    }
-    revoke_with_retry(&request)
-        .await
-        .unwrap_or_else(error_response)
-}
-
-/// `POST /torii/tokens/keys`.
-pub(crate) async fn rotate(request: AuthenticatedRequest) -> Response {
-    if request.method != Method::POST {
-        return http_errors::method_not_allowed("POST");
-    }
-    rotate_key(&request).await.unwrap_or_else(error_response)
-}
-
-fn error_response(error: Problem) -> Response {
-    error.into_response()
-}
-
-async fn revoke_with_retry(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+/// Revokes tokens.
+#[utoipa::path(
+    post, path = "/torii/tokens/revoke", operation_id = "revokeTokens", tag = "Tokens",
+    request_body = RevokeRequest,
+    responses(
+        (status = 200, description = "The revoked tokens.", body = TokenList),
+        (status = 404), (status = 405), (status = 409), (status = 412),
+    ),
+)]
+pub(crate) async fn revoke(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::GenerateUserToken)?;
-    let selector: RevokeRequest = parse_body(request)?;
+    let selector: RevokeRequest = parse_body(&request)?;
     for _ in 0..MAX_CONFLICT_RETRIES {
-        match try_revoke(request, &selector).await {
+        match try_revoke(&request, &selector).await {
             // The revocation list was modified concurrently.
             Err(problem) if problem.status == StatusCode::PRECONDITION_FAILED => {}
             result => return result,
         }
     }
-    try_revoke(request, &selector).await
+    try_revoke(&request, &selector).await
 }
 
 async fn try_revoke(
@@ -217,9 +206,18 @@ fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<Write
     })
 }
 
-async fn rotate_key(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+/// Adds a token signing key, which signs all new tokens of its kind.
+#[utoipa::path(
+    post, path = "/torii/tokens/keys", operation_id = "rotateSigningKey", tag = "Tokens",
+    request_body = RotateRequest,
+    responses(
+        (status = 200, description = "The new and the previous keys.", body = RotateResponse),
+        (status = 404), (status = 409),
+    ),
+)]
+pub(crate) async fn rotate(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::GenerateUserToken)?;
-    let RotateRequest { kind, mesh } = parse_body(request)?;
+    let RotateRequest { kind, mesh } = parse_body(&request)?;
     let family = parse_family(&kind, &mesh)?;
     let view = request.api.store.linearizable().await?;
     // User and zone keys are global-scoped, so the request's mesh is ignored for them.
@@ -244,7 +242,7 @@ async fn rotate_key(request: &AuthenticatedRequest) -> Result<Response, Problem>
     let next_serial = older
         .last()
         .map_or(first_serial, |(newest, _)| (newest + 1).max(first_serial));
-    sign::add_key(request, &family, next_serial).await?;
+    sign::add_key(&request, &family, next_serial).await?;
     let response = RotateResponse {
         key: family.signing_key(next_serial).to_string(),
         older: older.into_iter().map(|(_, key)| key).collect(),

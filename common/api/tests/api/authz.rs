@@ -1,11 +1,9 @@
 //! Authorization: anonymous clients have no access, users can read, and admins can write.
 
-use axum::response::IntoResponse as _;
-use axum::routing::any;
-use http::{Method, StatusCode};
-use torii_api::{AuthenticatedRequest, Routes, json_response, router_with};
+use torii_api::{Routes, router_with};
 use torii_auth::Action;
 use tower::ServiceExt as _;
+use utoipa_axum::routes;
 
 use crate::crud::{GATEWAY, PATH};
 use crate::fixture::{Fixture, reader_token, request, zone_token};
@@ -145,19 +143,15 @@ async fn internal_kind_is_not_served() {
     assert!(fixture.stored("Config", "", "kuma-cluster-id").is_none());
 }
 
+#[utoipa::path(post, path = "/torii/accept")]
+async fn accept() -> &'static str {
+    "accepted"
+}
+
 #[tokio::test]
 async fn extra_route_requires_authentication_and_authorization() {
     let fixture = Fixture::global().await;
-    let extra = Routes::new().route(
-        "/torii/accept",
-        [(Method::POST, Action::AcceptGlobal)],
-        any(|call: AuthenticatedRequest| async move {
-            match call.require(Action::AcceptGlobal) {
-                Ok(()) => json_response(StatusCode::OK, &"accepted"),
-                Err(problem) => problem.into_response(),
-            }
-        }),
-    );
+    let extra = Routes::new().route(Action::AcceptGlobal, || routes!(accept));
     let router = router_with(fixture.api.clone(), extra);
     let reader_header = format!("Bearer {}", reader_token());
     for (authorization, status) in [

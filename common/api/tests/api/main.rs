@@ -17,6 +17,7 @@ mod inspect;
 mod lists;
 mod lockout;
 mod maintenance;
+mod openapi;
 mod redaction;
 mod replay;
 mod resource_ownership;

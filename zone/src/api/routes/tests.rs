@@ -8,6 +8,7 @@ use tokio::sync::{Notify, watch};
 use tower::ServiceExt as _;
 
 use torii_api::admin::audit::AuditPage;
+use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::resources::system_change::{create, create_secret};
 use torii_api::{Api, ServerInfo, router_with};
 use torii_auth::token::{UserClaims, issue};
@@ -101,7 +102,7 @@ impl Fixture {
             request = request.header("authorization", format!("Bearer {token}"));
         }
         let request = request.body(body).unwrap();
-        let routes = zone_routes().with_extension(self.state.queries.clone());
+        let routes = zone_routes().with_extension(ProxyQueries::new(self.state.queries.clone()));
         let router = router_with(api, routes.with_extension(Arc::clone(&self.state)));
         let response = router.oneshot(request).await.unwrap();
         let status = response.status();

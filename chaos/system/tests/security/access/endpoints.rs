@@ -266,6 +266,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         "/meshes/{mesh}/dataplanes/{name}/rules",
         Action::ReadStatus,
     ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/openapi.json",
+        Action::ReadIndex,
+    ),
     (ServedBy::Both, Method::GET, "/who-am-i", Action::ReadIndex),
     (
         ServedBy::Both,

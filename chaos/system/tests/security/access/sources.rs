@@ -9,7 +9,7 @@ use std::path::Path;
 const CRATES: [&str; 4] = ["common/api", "common/telemetry", "global", "zone"];
 
 /// Returns every route that is registered with a literal path, such as
-/// `.route("/torii/status", …)`. The per-kind routes are generated from the registry and are not
+/// `path = "/torii/status"`. The per-kind routes are generated from the registry and are not
 /// included.
 pub(crate) fn routes() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
@@ -37,10 +37,11 @@ fn scan_dir(dir: &Path, found: &mut BTreeSet<String>) {
 }
 
 fn literal_routes(text: &str) -> impl Iterator<Item = String> {
-    let calls = text.split(".route(").skip(1);
+    let calls = [".route(", ".also_at(", " path ="].into_iter();
+    let calls = calls.flat_map(move |start| text.split(start).skip(1));
     calls.filter_map(|call| {
-        let literal = call.trim_start().strip_prefix('"')?;
-        Some(literal.split('"').next()?.to_owned())
+        let literal = call.trim_start().strip_prefix("\"/")?;
+        Some(format!("/{}", literal.split('"').next()?))
     })
 }
 

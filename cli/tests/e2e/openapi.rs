@@ -1,0 +1,238 @@
+//! Runs schemathesis against a live zone and a live global control plane, each with the OpenAPI
+//! document that it serves. `openapi/hooks.py` directs the requests at real resources.
+//!
+//! | Variable | Meaning |
+//! | --- | --- |
+//! | `TORII_OPENAPI_EXAMPLES` | Random requests per operation |
+//! | `TORII_OPENAPI_PHASES` | Phases to run. Add `coverage` for the boundary values of every field. |
+//! | `TORII_OPENAPI_SEED` | Seed of the random requests |
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use serde_json::Value;
+use tokio::process::Command;
+use torii_local::{Playground, PlaygroundError, wait_until};
+use torii_resource::registry::KINDS;
+
+use crate::examples::runner::repository_root;
+use crate::{DEADLINE, with_envoy};
+
+/// The version of Hypothesis determines the requests that a seed generates.
+const PACKAGES: [&str; 2] = ["schemathesis==4.32.5", "hypothesis==6.178.0"];
+
+/// Operations that would break later requests, so they run last, in this order.
+const DISRUPTIVE_ON_GLOBAL: [&str; 4] = [
+    "undoChanges|compactHistory",
+    "restoreBackup",
+    "transferLeader|removeMember|joinCluster",
+    "rotateCa",
+];
+/// Shuts the zone down, so it gets only one request.
+const HAND_OVER: &str = "handOver";
+
+/// Operations that cannot succeed in this deployment, which runs no zone ingress or egress.
+const NEVER_SUCCEED: [&str; 2] = ["getZoneEgressConfigDump", "getZoneIngressConfigDump"];
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "run by `make test-openapi`"]
+async fn control_planes_conform_to_their_documents() {
+    let options = with_envoy();
+    let program = install().await;
+    let playground = Playground::start(options.zones(&["east"])).await.unwrap();
+    seed(&playground).await;
+    let layout = playground.layout();
+    let target = async |context: &str, address| {
+        let arguments = [
+            "generate",
+            "user-token",
+            "--name",
+            "schemathesis",
+            "--group",
+            "mesh-system:admin",
+        ];
+        let token = torii(&playground, context, &arguments).await.unwrap();
+        Target {
+            program: program.clone(),
+            url: format!("http://{address}:5681"),
+            token: token.trim().to_owned(),
+            successes: layout.file(&format!("{context}.successes")),
+        }
+    };
+    let zone = target("east", layout.zone_address(0)).await;
+    let global = target("global", layout.node_address(0)).await;
+
+    let phases = variable("TORII_OPENAPI_PHASES", "examples,fuzzing");
+    let (only, except) = (
+        "--include-operation-id-regex",
+        "--exclude-operation-id-regex",
+    );
+    let disruptive = DISRUPTIVE_ON_GLOBAL.join("|");
+    let zone_last = format!("{}|{HAND_OVER}", DISRUPTIVE_ON_GLOBAL[0]);
+    let passed = tokio::join!(
+        zone.run(except, &zone_last, &phases),
+        global.run(except, &disruptive, &phases),
+    );
+    let mut passed = Vec::from(<[bool; 2]>::from(passed));
+    passed.push(zone.run(only, DISRUPTIVE_ON_GLOBAL[0], &phases).await);
+    playground.check().await.unwrap();
+    passed.push(zone.run(only, HAND_OVER, "examples").await);
+    for operations in DISRUPTIVE_ON_GLOBAL {
+        passed.push(global.run(only, operations, &phases).await);
+    }
+    playground.stop().await;
+
+    let untested = [
+        global.operations_without_success(&torii_global::openapi()),
+        zone.operations_without_success(&torii_zone::openapi()),
+    ];
+    assert!(
+        !passed.contains(&false),
+        "schemathesis failed; see its output above. Never succeeded: {untested:?}"
+    );
+    // Zone resources exist only on the global control plane.
+    let expected = [
+        NEVER_SUCCEED.to_vec(),
+        [&["getZone"][..], &NEVER_SUCCEED].concat(),
+    ];
+    assert_eq!(
+        untested, expected,
+        "add a valid request for each new operation to openapi/hooks.py"
+    );
+}
+
+/// A control plane under test.
+struct Target {
+    program: PathBuf,
+    url: String,
+    token: String,
+    /// File to which the hooks append the id of each operation that succeeds.
+    successes: PathBuf,
+}
+
+impl Target {
+    /// Tests the operations that `filter` selects, and returns whether all checks passed.
+    async fn run(&self, filter: &str, operations: &str, phases: &str) -> bool {
+        let files = repository_root().join("cli/tests/e2e/openapi");
+        let key = rcgen::KeyPair::generate().unwrap();
+        let request = rcgen::CertificateParams::default()
+            .serialize_request(&key)
+            .unwrap();
+        let output = Command::new(&self.program)
+            .arg("--config-file")
+            .arg(files.join("schemathesis.toml"))
+            .args([
+                "run",
+                &format!("{}/torii/openapi.json", self.url),
+                "--url",
+                &self.url,
+            ])
+            .args([filter, &format!("^({operations})$"), "--phases", phases])
+            .args(["--max-examples", &variable("TORII_OPENAPI_EXAMPLES", "3")])
+            .args(["--seed", &variable("TORII_OPENAPI_SEED", "1")])
+            .env("SCHEMATHESIS_HOOKS", files.join("hooks.py"))
+            .env("TORII_URL", &self.url)
+            .env("TORII_TOKEN", &self.token)
+            .env("TORII_CERTIFICATE_REQUEST", request.pem().unwrap())
+            .env("TORII_SUCCESSES", &self.successes)
+            .env("NO_PROXY", "*")
+            .env("PYTHONHASHSEED", "0")
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .current_dir(self.successes.parent().unwrap())
+            .kill_on_drop(true)
+            .output()
+            .await
+            .unwrap();
+        println!("{}", String::from_utf8_lossy(&output.stdout));
+        eprint!("{}", String::from_utf8_lossy(&output.stderr));
+        output.status.success()
+    }
+
+    /// Returns the operations that document a successful response and never returned one.
+    fn operations_without_success(&self, document: &Value) -> Vec<String> {
+        let successes = fs::read_to_string(&self.successes).unwrap_or_default();
+        let successes: BTreeSet<&str> = successes.lines().collect();
+        let paths = document["paths"].as_object().unwrap().values();
+        let operations = paths.flat_map(|path| path.as_object().unwrap().values());
+        let can_succeed = |operation: &&Value| {
+            let mut statuses = operation["responses"].as_object().unwrap().keys();
+            statuses.any(|status| status.starts_with('2'))
+        };
+        let ids = operations
+            .filter(can_succeed)
+            .map(|operation| operation["operationId"].as_str().unwrap());
+        let ids: BTreeSet<&str> = ids.collect();
+        ids.difference(&successes)
+            .map(|id| (*id).to_owned())
+            .collect()
+    }
+}
+
+/// Runs the CLI against the global control plane or a zone.
+async fn torii(
+    playground: &Playground,
+    context: &str,
+    arguments: &[&str],
+) -> Result<String, PlaygroundError> {
+    match context {
+        "global" => playground.torii(arguments, "").await,
+        zone => playground.torii_in(zone, arguments, "").await,
+    }
+}
+
+fn variable(name: &str, default: &str) -> String {
+    env::var(name).unwrap_or_else(|_| default.to_owned())
+}
+
+/// Installs schemathesis under `target` unless it is there, and returns its path.
+async fn install() -> PathBuf {
+    let venv = Path::new(env!("CARGO_TARGET_TMPDIR")).join("schemathesis");
+    let pip = venv.join("bin/pip");
+    if !pip.exists() {
+        let status = Command::new("python3")
+            .args(["-m", "venv"])
+            .arg(&venv)
+            .status()
+            .await;
+        assert!(status.expect("this suite needs python3").success());
+    }
+    let install = ["install", "--quiet", "--disable-pip-version-check"];
+    let status = Command::new(pip)
+        .args(install)
+        .args(PACKAGES)
+        .status()
+        .await;
+    assert!(status.unwrap().success(), "failed to install {PACKAGES:?}");
+    venv.join("bin/schemathesis")
+}
+
+/// Creates at least one resource of every kind, and waits until both control planes have them.
+async fn seed(playground: &Playground) {
+    let examples = repository_root().join("deploy/examples/policies");
+    playground
+        .torii(&["apply", "-f", examples.to_str().unwrap()], "")
+        .await
+        .unwrap();
+    let mut on_global = include_str!("openapi/global.yaml").to_owned();
+    for kind in KINDS.iter().filter(|kind| kind.is_opaque_policy()) {
+        let kind = kind.descriptor.name;
+        on_global +=
+            &format!("---\n{{type: {kind}, name: example, spec: {{targetRef: {{kind: Mesh}}}}}}\n");
+    }
+    playground.apply(&on_global).await.unwrap();
+    let on_zone = include_str!("openapi/zone.yaml");
+    playground
+        .torii_in("east", &["apply", "-f", "-"], on_zone)
+        .await
+        .unwrap();
+    for (context, kind) in [("east", "meshtraces"), ("global", "workloads")] {
+        wait_until("the resources are synced", DEADLINE, || async {
+            let listed = torii(playground, context, &["get", kind]).await;
+            let listed = listed.map_err(|error| error.to_string())?;
+            listed.contains("example").then_some(()).ok_or(listed)
+        })
+        .await
+        .unwrap();
+    }
+}

@@ -1,0 +1,157 @@
+//! Routes that show which policies apply to which proxies (control-plane-api §9.1).
+
+use std::sync::Arc;
+
+use axum::response::Response;
+use http::StatusCode;
+use serde::Serialize;
+use torii_api_types::inspect::policies::{DataplanePolicies, DataplaneRules, MatchedDataplanes};
+use torii_api_types::parameters::ConsistencyParameter;
+use torii_auth::Action;
+use torii_resource::kinds::{Dataplane, MeshGateway, MeshGatewayRoute};
+use torii_resource::{Kind as _, Resource, ResourceKey, Scope, registry};
+use torii_runtime::blocking_pool;
+use torii_store::View;
+use utoipa_axum::routes;
+
+use super::policies::{Policies, matched};
+use super::proxy;
+use crate::authn::authz;
+use crate::authn::request::AuthenticatedRequest;
+use crate::resources::plan::require_mesh;
+use crate::resources::read::current_view;
+use crate::server::json;
+use crate::server::path::UrlPath;
+use crate::server::problem::{Problem, title};
+use crate::server::routes::Routes;
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route(Action::ReadStatus, || routes!(gateway_dataplanes))
+        .route(Action::ReadStatus, || routes!(policy_dataplanes))
+        .route(Action::ReadStatus, || routes!(dataplane_policies))
+        .route(Action::ReadStatus, || routes!(dataplane_rules))
+}
+
+/// Lists the Dataplanes that serve a MeshGateway.
+#[utoipa::path(
+    get,
+    path = "/meshes/{mesh}/meshgateways/{name}/dataplanes",
+    operation_id = "listMeshGatewayDataplanes",
+    tag = "Inspection",
+    params(ConsistencyParameter),
+    responses(
+        (status = 200, description = "The Dataplanes.", body = MatchedDataplanes),
+        (status = 404, description = "The MeshGateway or its mesh does not exist."),
+    ),
+)]
+async fn gateway_dataplanes(
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let view = current_view(&request).await?;
+    let key = ResourceKey::of::<MeshGateway>(&mesh, &name);
+    require_mesh(&view, &key.mesh)?;
+    if view.get(&key).is_none() {
+        return Err(Problem::not_found("Could not find MeshGateway"));
+    }
+    let dataplanes = proxy::dataplanes_using_gateway(&view, &key);
+    let document: MatchedDataplanes = dataplanes.map(matched).collect();
+    Ok(json::response(StatusCode::OK, &document))
+}
+
+/// Lists the Dataplanes that a policy or route applies to.
+#[utoipa::path(
+    get,
+    path = "/meshes/{mesh}/{kind}/{name}/dataplanes",
+    operation_id = "listPolicyDataplanes",
+    tag = "Inspection",
+    params(
+        ("kind" = String, Path, description = "Plural of the kind, such as `retries`."),
+        ConsistencyParameter,
+    ),
+    responses(
+        (status = 200, description = "The Dataplanes.", body = MatchedDataplanes),
+        (status = 404, description = "The kind, the policy or its mesh does not exist."),
+    ),
+)]
+async fn policy_dataplanes(
+    UrlPath((mesh, kind, name)): UrlPath<(String, String, String)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let kind = registry::by_plural(&kind).filter(|kind| kind.descriptor.scope == Scope::Mesh);
+    let kind = kind.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
+    authz::check_read(&request.identity, &kind.descriptor)?;
+    let view = current_view(&request).await?;
+    require_mesh(&view, &mesh)?;
+    let key = ResourceKey::new(kind.descriptor.name, &mesh, &name);
+    if view.get(&key).is_none() {
+        return Err(Problem::not_found(title::RETRIEVE));
+    }
+    scan_mesh(move || {
+        let policies = Policies::for_mesh(&view, &key.mesh);
+        match key.kind.as_str() == MeshGatewayRoute::DESCRIPTOR.name {
+            true => policies.route_proxies(&key.name),
+            false => policies.matched_proxies(&key),
+        }
+    })
+    .await
+}
+
+/// Lists the policies that apply to a Dataplane.
+#[utoipa::path(
+    get,
+    path = "/meshes/{mesh}/dataplanes/{name}/policies",
+    operation_id = "listDataplanePolicies",
+    tag = "Inspection",
+    params(ConsistencyParameter),
+    responses(
+        (status = 200, description = "The policies.", body = DataplanePolicies),
+        (status = 404, description = "The Dataplane or its mesh does not exist."),
+    ),
+)]
+async fn dataplane_policies(
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let view = current_view(&request).await?;
+    let dataplane = find_dataplane(&view, &mesh, &name)?;
+    scan_mesh(move || Policies::for_mesh(&view, &mesh).for_proxy(&dataplane)).await
+}
+
+/// Lists the `targetRef` rules of a Dataplane.
+///
+/// The list is empty, because Kuma's `targetRef` policies have no effect in Torii. `kumactl` 2.4
+/// requests it together with the policies.
+#[utoipa::path(
+    get,
+    path = "/meshes/{mesh}/dataplanes/{name}/rules",
+    operation_id = "listDataplaneRules",
+    tag = "Inspection",
+    params(ConsistencyParameter),
+    responses(
+        (status = 200, description = "An empty list.", body = DataplaneRules),
+        (status = 404, description = "The Dataplane or its mesh does not exist."),
+    ),
+)]
+async fn dataplane_rules(
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    find_dataplane(&current_view(&request).await?, &mesh, &name)?;
+    Ok(json::response(StatusCode::OK, &DataplaneRules::default()))
+}
+
+fn find_dataplane(view: &View, mesh: &str, name: &str) -> Result<Arc<Resource>, Problem> {
+    require_mesh(view, mesh)?;
+    let dataplane = view.get(&ResourceKey::of::<Dataplane>(mesh, name)).cloned();
+    dataplane.ok_or_else(|| Problem::not_found("Could not get MatchedPolicies"))
+}
+
+/// Runs a scan of a whole mesh on the blocking pool, and responds with its result.
+async fn scan_mesh<T: Serialize + Send + 'static>(
+    scan: impl FnOnce() -> T + Send + 'static,
+) -> Result<Response, Problem> {
+    let document = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, scan).await?;
+    Ok(json::response(StatusCode::OK, &document))
+}
