@@ -10,14 +10,17 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use serde::Serialize;
 use torii_ads::access_log_path;
 use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
+use torii_ir::{self as ir, Diagnostic, Diagnostics};
 use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_render::{
     DataplaneFeatures, GroupRenderer, PerProxyInput, PerProxyRenderer, ProxyIdentity, Rendered,
-    XdsResourceError, XdsSnapshot, render_egress, render_ingress, render_sidecar,
+    XdsSnapshot, render_egress, render_ingress, render_sidecar,
 };
 use torii_resource::Document;
+use torii_translate::Translator;
 
 pub use error::{FieldViolation, OfflineError};
 
@@ -28,7 +31,55 @@ pub struct Translated {
     pub snapshot: XdsSnapshot,
     /// Warnings about omitted or surprising configuration, with resource and field, in a stable
     /// order.
-    pub warnings: Vec<XdsResourceError>,
+    pub warnings: Vec<Diagnostic>,
+}
+
+/// The intermediate representation of a builtin gateway.
+#[derive(Clone, Debug, Serialize)]
+pub struct GatewayIr {
+    /// What all proxies of the gateway share.
+    pub gateway: ir::Gateway,
+    /// The settings of the selected proxy.
+    pub proxy: ir::Proxy,
+    /// Warnings about omitted or surprising configuration, in a stable order.
+    #[serde(skip)]
+    pub warnings: Vec<Diagnostic>,
+}
+
+/// Like [`translate`], but stops at the intermediate representation.
+///
+/// # Errors
+/// Fails if a document would be rejected or the proxy is not a builtin gateway among the documents.
+pub fn translate_to_ir(
+    documents: &[Document],
+    id: &ProxyId,
+    zone: Option<&str>,
+) -> Result<GatewayIr, OfflineError> {
+    let index = build_index(documents, zone)?;
+    let Some(view) = index.view(id) else {
+        let exists = index.sidecar(id).is_some()
+            || index.ingress(id).is_some()
+            || index.egress(id).is_some();
+        return Err(if exists {
+            OfflineError::NotBuiltinGateway(id.clone())
+        } else {
+            OfflineError::DataplaneNotFound(id.clone())
+        });
+    };
+    let translation = Translator::default().translate(&view.group);
+    let mut report = Diagnostics::default();
+    report.extend_errors(&translation.errors);
+    report.extend_notes(&translation.notes);
+    let log_pipe = access_log_path("", &id.name, &id.mesh);
+    let proxy = translation
+        .proxies
+        .translate(&view.proxy, &[], Some(&log_pipe), &mut report);
+    let (errors, notes) = report.finish();
+    Ok(GatewayIr {
+        gateway: translation.gateway,
+        proxy,
+        warnings: [errors, notes].concat(),
+    })
 }
 
 /// Renders the configuration of `proxy` as if `documents` were applied in order. A later document
@@ -75,8 +126,8 @@ pub fn explain(
     query: &ExplainRequest,
     zone: Option<&str>,
 ) -> Result<Explanation, OfflineError> {
-    let view = torii_render::select_gateway(&build_index(documents, zone)?, &query.selector)?;
-    Ok(torii_render::explain(&view, &query.request))
+    let view = torii_explain::select_gateway(&build_index(documents, zone)?, &query.selector)?;
+    Ok(torii_explain::explain(&view, &query.request))
 }
 
 /// Explains how a sidecar in `documents` would handle an outbound request.
@@ -88,8 +139,8 @@ pub fn explain_outbound(
     query: &OutboundQuery,
     zone: Option<&str>,
 ) -> Result<OutboundExplanation, OfflineError> {
-    let view = torii_render::OutboundContext::new(&build_index(documents, zone)?, query)?;
-    Ok(torii_render::explain_outbound(&view, query))
+    let view = torii_explain::OutboundContext::new(&build_index(documents, zone)?, query)?;
+    Ok(torii_explain::explain_outbound(&view, query))
 }
 
 /// Builds the index that results from applying all documents.

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use torii_ir::Diagnostic;
 use torii_mesh::ProxyId;
 use torii_render::{ConfigDocument, RedactionMode};
 use torii_resource::format::ParseMode;
@@ -20,6 +21,7 @@ const EXAMPLES: &str = "\
 Examples:
   torii translate -f gateway.yaml -f dataplanes.yaml --proxy default/edge-gateway-1
   torii translate -f deploy/ --proxy default/edge-gateway-1 --zone east -o json | jq .routes
+  torii translate -f deploy/ --proxy default/edge-gateway-1 --ir -o json | jq .gateway.routeTables
   kustomize build . | torii translate -f - --proxy default/edge-gateway-1
 
 Uses only the given documents and the default resources that a control plane would create. Documents are applied in
@@ -51,6 +53,11 @@ pub(crate) struct Translate {
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: DataFormat,
 
+    /// Print a builtin gateway's intermediate representation instead: its final routes and policy
+    /// values, each with the resource and field that it comes from. The format is not stable
+    #[arg(long, conflicts_with = "show_secrets")]
+    ir: bool,
+
     /// Print private keys instead of masking them
     #[arg(long)]
     show_secrets: bool,
@@ -60,8 +67,20 @@ impl Translate {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let manifests =
             Manifests::read(&self.files, ParseMode::ReadOnly).map_err(as_input_error)?;
-        let translated =
-            offline::translate(manifests.documents(), &self.proxy, self.zone.as_deref())?;
+        let warn = |diagnostics: &[Diagnostic]| {
+            let diagnostics = diagnostics.iter().map(ToString::to_string);
+            for warning in manifests.warnings().into_iter().chain(diagnostics) {
+                error::warn(&warning, terminal);
+            }
+        };
+        let (documents, zone) = (manifests.documents(), self.zone.as_deref());
+        if self.ir {
+            let ir = offline::translate_to_ir(documents, &self.proxy, zone)?;
+            warn(&ir.warnings);
+            print_document(&ir, self.output.into())?;
+            return Ok(Exit::Success);
+        }
+        let translated = offline::translate(documents, &self.proxy, zone)?;
         let redaction = if self.show_secrets {
             RedactionMode::Shown
         } else {
@@ -71,12 +90,7 @@ impl Translate {
             ConfigDocument::from_snapshot(&translated.snapshot, redaction).map_err(|error| {
                 Failure::Other(format!("failed to serialize the configuration: {error}"))
             })?;
-        for warning in manifests.warnings() {
-            error::warn(&warning, terminal);
-        }
-        for warning in &translated.warnings {
-            error::warn(&warning.to_string(), terminal);
-        }
+        warn(&translated.warnings);
         print_document(&document, self.output.into())?;
         Ok(Exit::Success)
     }

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use torii_explain::{GatewaySelectorError, OutboundQueryError};
 use torii_mesh::ProxyId;
-use torii_render::{GatewaySelectorError, OutboundQueryError};
 
 /// Why the documents could not be rendered or explained.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,6 +16,11 @@ pub enum OfflineError {
         "Dataplane {0} not found in the documents; add it with -f, or select another with --proxy MESH/NAME"
     )]
     DataplaneNotFound(ProxyId),
+    /// The intermediate representation was requested for another type of proxy.
+    #[error(
+        "{0} is not a builtin gateway, and only those have an intermediate representation; omit --ir to print its Envoy configuration"
+    )]
+    NotBuiltinGateway(ProxyId),
     /// No gateway matches, or more than one does.
     #[error(transparent)]
     Gateway(#[from] GatewaySelectorError),

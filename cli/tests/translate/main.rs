@@ -7,6 +7,7 @@ mod differences;
 mod envoy;
 mod golden;
 mod invalid_input;
+mod ir;
 mod output;
 
 use std::io::Write as _;

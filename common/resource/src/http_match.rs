@@ -1,17 +1,12 @@
-//! Orders HTTP route matches within a virtual host, where the first match wins (gateway-xds §3.4
-//! and its DO lines), and detects matches that no request can reach.
+//! HTTP route matches, independent of the API that they were written in. Orders them within a
+//! virtual host, where the first match wins (gateway-xds §3.4 and its DO lines), and detects matches
+//! that no request can reach.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::Arc;
 
-use torii_proto::kuma::mesh::v1alpha1::HttpMethod;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::Match;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::header::MatchType as HeaderType;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::path::MatchType as PathType;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::query::MatchType as QueryType;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::{Header, Query};
+use serde::Serialize;
 
 use crate::http_path;
 
@@ -19,16 +14,76 @@ use crate::http_path;
 /// routes do not have more.
 const MAX_COMPARED: usize = 16;
 
+/// The conditions that a request must meet, all of which must hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct HttpMatch {
+    /// The condition on the normalized path, without the query.
+    pub path: PathMatch,
+    /// An uppercase method. `None` matches any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub method: Option<&'static str>,
+    /// In document order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub headers: Vec<HeaderMatch>,
+    /// In document order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub query: Vec<QueryMatch>,
+}
+
+/// A condition on the request path.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PathMatch {
+    /// Equals this path.
+    Exact(String),
+    /// Equals this path or is below it. Has no trailing slash, so the root is the empty string.
+    Prefix(String),
+    /// Matches this RE2 expression as a whole.
+    Regex(String),
+}
+
+/// A condition on a request header.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct HeaderMatch {
+    /// Compared without regard to case.
+    pub name: String,
+    /// The condition on any line of the header.
+    pub value: ValueMatch,
+}
+
+/// A condition on a query parameter.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct QueryMatch {
+    /// Compared exactly.
+    pub name: String,
+    /// The condition on the first value of the parameter.
+    pub value: ValueMatch,
+}
+
+/// A condition on a header or query parameter.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ValueMatch {
+    /// Has this value.
+    Exact(String),
+    /// Has a value that matches this RE2 expression as a whole.
+    Regex(String),
+    /// Has any value.
+    Present,
+    /// Is not in the request.
+    Absent,
+}
+
 /// Sort key of a match. The fields are declared in order of precedence.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MatchRank {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MatchRank<'a> {
     kind: PathKind,
     path_len: Reverse<usize>,
     any_method: bool,
     header_count: Reverse<usize>,
     query_count: Reverse<usize>,
     /// For a prefix, excludes the trailing slash.
-    path: Arc<str>,
+    path: &'a str,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,27 +93,26 @@ enum PathKind {
     Regex,
 }
 
-impl MatchRank {
-    /// Returns the rank of a match. A match without a path ranks as the prefix `/`.
-    pub fn new(route_match: &Match) -> Self {
-        let (kind, path) = match &route_match.path {
-            None => (PathKind::Prefix, ""),
-            Some(path) => match path.r#match() {
-                PathType::Exact => (PathKind::Exact, &*path.value),
-                PathType::Prefix => (PathKind::Prefix, path.value.trim_end_matches('/')),
-                PathType::Regex => (PathKind::Regex, &*path.value),
-            },
+impl HttpMatch {
+    /// Returns the sort key of the match.
+    pub fn rank(&self) -> MatchRank<'_> {
+        let (kind, path) = match &self.path {
+            PathMatch::Exact(path) => (PathKind::Exact, path),
+            PathMatch::Prefix(path) => (PathKind::Prefix, path),
+            PathMatch::Regex(path) => (PathKind::Regex, path),
         };
-        Self {
+        MatchRank {
             kind,
             path_len: Reverse(path.len()),
-            any_method: route_match.method == HttpMethod::None as i32,
-            header_count: Reverse(route_match.headers.len()),
-            query_count: Reverse(route_match.query_parameters.len()),
-            path: Arc::from(path),
+            any_method: self.method.is_none(),
+            header_count: Reverse(self.headers.len()),
+            query_count: Reverse(self.query.len()),
+            path,
         }
     }
+}
 
+impl MatchRank<'_> {
     /// Explains why this rank sorts after `earlier`. Returns `None` if they are equal.
     pub fn explain_order(&self, earlier: &Self) -> Option<&'static str> {
         Some(if self.kind != earlier.kind {
@@ -80,66 +134,60 @@ impl MatchRank {
 }
 
 /// Returns the reason if no request can satisfy the match, regardless of other matches.
-pub fn unsatisfiable_reason(route_match: &Match) -> Option<String> {
-    let path = route_match.path.as_ref();
-    if let Some(path) = path.filter(|path| path.r#match() != PathType::Regex) {
-        let expected = match path.value.trim_end_matches('/') {
-            root if path.r#match() == PathType::Prefix && !root.is_empty() => root,
-            _ if path.r#match() == PathType::Prefix => "/",
-            _ => &path.value,
-        };
-        if expected.contains('?') {
-            let reason = "a path cannot contain '?': use queryParameters to match the query string";
-            return Some(reason.to_owned());
+pub fn unsatisfiable_reason(route_match: &HttpMatch) -> Option<String> {
+    unreachable_path_reason(&route_match.path).or_else(|| find_contradiction(route_match))
+}
+
+fn unreachable_path_reason(path: &PathMatch) -> Option<String> {
+    const HAS_QUERY: &str =
+        "a path cannot contain '?': use queryParameters to match the query string";
+    match path {
+        PathMatch::Prefix(root) if root.is_empty() => None,
+        PathMatch::Exact(path) | PathMatch::Prefix(path) if path.contains('?') => {
+            Some(HAS_QUERY.to_owned())
         }
-        match http_path::normalize(expected) {
-            Ok(normalized) if normalized.path == expected => {}
-            Ok(normalized) => {
-                return Some(format!(
-                    "requests for {expected} are normalized to {}: use that path",
-                    normalized.path
-                ));
+        PathMatch::Exact(path) | PathMatch::Prefix(path) => match http_path::normalize(path) {
+            Ok(normalized) if normalized.path == *path => None,
+            Ok(normalized) => Some(format!(
+                "requests for {path} are normalized to {}: use that path",
+                normalized.path
+            )),
+            Err(reason) => Some(reason.to_owned()),
+        },
+        PathMatch::Regex(pattern) => {
+            let prefix = literal_prefix(pattern);
+            if !prefix.is_empty() && !prefix.starts_with('/') {
+                let reason =
+                    "a path starts with '/', and the regular expression must match the whole path";
+                return Some(reason.to_owned());
             }
-            Err(reason) => return Some(reason.to_owned()),
+            prefix.contains('?').then(|| HAS_QUERY.to_owned())
         }
     }
-    if let Some(path) = path.filter(|path| path.r#match() == PathType::Regex) {
-        let prefix = literal_prefix(&path.value);
-        if !prefix.is_empty() && !prefix.starts_with('/') {
-            let reason =
-                "a path starts with '/', and the regular expression must match the whole path";
-            return Some(reason.to_owned());
-        }
-        if prefix.contains('?') {
-            let reason = "a path cannot contain '?': use queryParameters to match the query string";
-            return Some(reason.to_owned());
-        }
-    }
-    find_contradiction(route_match)
 }
 
 /// Describes a contradiction between two conditions on the same header or query parameter, if there
 /// is one.
-fn find_contradiction(route_match: &Match) -> Option<String> {
+fn find_contradiction(route_match: &HttpMatch) -> Option<String> {
     let headers = || route_match.headers.iter().take(MAX_COMPARED);
     for (header, other) in headers().flat_map(|first| headers().map(move |other| (first, other))) {
         let name = &header.name;
         if !name.eq_ignore_ascii_case(&other.name) {
             continue;
         }
-        match (header.r#match(), other.r#match()) {
-            (HeaderType::Absent, expected) if expected != HeaderType::Absent => {
+        match (&header.value, &other.value) {
+            (ValueMatch::Absent, expected) if *expected != ValueMatch::Absent => {
                 return Some(format!("header {name} cannot be absent and present"));
             }
-            (HeaderType::Exact, HeaderType::Exact) if header.value != other.value => {
+            (ValueMatch::Exact(value), ValueMatch::Exact(other)) if value != other => {
                 return Some(format!("header {name} cannot have two values"));
             }
             _ => {}
         }
     }
     let exact = || {
-        let queries = route_match.query_parameters.iter().take(MAX_COMPARED);
-        queries.filter(|query| query.r#match() == QueryType::Exact)
+        let queries = route_match.query.iter().take(MAX_COMPARED);
+        queries.filter(|query| matches!(query.value, ValueMatch::Exact(_)))
     };
     let conflict = exact().find(|first| {
         exact().any(|other| first.name == other.name && first.value != other.value)
@@ -154,8 +202,8 @@ fn find_contradiction(route_match: &Match) -> Option<String> {
 /// Returns `(shadowed, earlier)` index pairs. `ranks` must be sorted, and `get` returns the match
 /// at an index.
 pub fn find_shadowed<'m>(
-    ranks: &[&MatchRank],
-    get: impl Fn(usize) -> Option<&'m Match>,
+    ranks: &[MatchRank<'_>],
+    get: impl Fn(usize) -> &'m HttpMatch,
 ) -> Vec<(usize, usize)> {
     let mut found = Vec::new();
     let mut run_start = 0;
@@ -166,12 +214,9 @@ pub fn find_shadowed<'m>(
             run_start = later;
             continue;
         }
-        let Some(candidate) = get(later) else {
-            continue;
-        };
         let earlier = (run_start..later)
             .take(MAX_COMPARED)
-            .find(|earlier| get(*earlier).is_some_and(|earlier| subsumes(earlier, candidate)));
+            .find(|earlier| subsumes(get(*earlier), get(later)));
         found.extend(earlier.map(|earlier| (later, earlier)));
     }
     let first_regex = ranks.partition_point(|rank| rank.kind != PathKind::Regex);
@@ -180,7 +225,7 @@ pub fn find_shadowed<'m>(
         let shadowed = (first_regex..ranks.len()).filter_map(|later| {
             Some((
                 later,
-                prefixes.find_covering(&literal_prefix(&ranks[later].path))?,
+                prefixes.find_covering(&literal_prefix(ranks[later].path))?,
             ))
         });
         found.extend(shadowed);
@@ -192,26 +237,24 @@ pub fn find_shadowed<'m>(
 
 /// Returns whether every request that satisfies `later` also satisfies `earlier`. Both must have
 /// the same rank.
-fn subsumes(earlier: &Match, later: &Match) -> bool {
-    let within_limit = earlier.headers.len().max(earlier.query_parameters.len()) <= MAX_COMPARED;
-    let header = |expected: &Header| {
+fn subsumes(earlier: &HttpMatch, later: &HttpMatch) -> bool {
+    let within_limit = earlier.headers.len().max(earlier.query.len()) <= MAX_COMPARED;
+    let header = |expected: &HeaderMatch| {
         later
             .headers
             .iter()
             .any(|actual| is_implied(expected, actual))
     };
-    let query = |expected: &Query| later.query_parameters.contains(expected);
+    let query = |expected: &QueryMatch| later.query.contains(expected);
     within_limit
         && earlier.method == later.method
         && earlier.headers.iter().all(header)
-        && earlier.query_parameters.iter().all(query)
+        && earlier.query.iter().all(query)
 }
 
-fn is_implied(expected: &Header, actual: &Header) -> bool {
-    let present =
-        expected.r#match() == HeaderType::Present && actual.r#match() != HeaderType::Absent;
-    expected.name.eq_ignore_ascii_case(&actual.name)
-        && (present || expected.r#match == actual.r#match && expected.value == actual.value)
+fn is_implied(expected: &HeaderMatch, actual: &HeaderMatch) -> bool {
+    let present = expected.value == ValueMatch::Present && actual.value != ValueMatch::Absent;
+    expected.name.eq_ignore_ascii_case(&actual.name) && (present || expected.value == actual.value)
 }
 
 /// The outermost prefixes that have no other conditions, each with a trailing slash, mapped to
@@ -219,7 +262,7 @@ fn is_implied(expected: &Header, actual: &Header) -> bool {
 struct PrefixIndex(BTreeMap<String, usize>);
 
 impl PrefixIndex {
-    fn new(ranks: &[&MatchRank]) -> Self {
+    fn new(ranks: &[MatchRank<'_>]) -> Self {
         let unconditional = ranks.iter().enumerate().filter(|(_, rank)| {
             rank.kind == PathKind::Prefix
                 && rank.any_method

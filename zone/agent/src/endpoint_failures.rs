@@ -14,8 +14,8 @@ use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
 use torii_ads::{ExtraEndpointStats, encode_extra_stats};
+use torii_ir::name::service_of_cluster;
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
-use torii_render::service_of_cluster;
 
 use super::EnvoyAdmin;
 

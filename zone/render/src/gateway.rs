@@ -1,25 +1,128 @@
-//! Translates the listeners and routes of a builtin gateway into Envoy configuration
-//! (gateway-xds §1-§4).
+//! Renders the IR of a gateway as Envoy resources (gateway-xds §2-§4).
 //!
-//! `listener`, `virtual_hosts`, `entry`, `precedence`, `shadowed`, `policies`, `certificate` and
-//! `ineffective` decide what is served. `plan`, `filter_chain`, `route_match`, `action`,
-//! `redirect`, `tags`, `route` and `runtime` build the Envoy messages. Their only input is the
-//! gateway group's view.
+//! These modules read only the IR. They decide nothing about what is served, and they cannot fail.
 
-pub(crate) mod action;
-pub(crate) mod certificate;
-pub(crate) mod entry;
-pub(crate) mod filter;
+mod action;
 pub(crate) mod filter_chain;
-pub(crate) mod ineffective;
-pub(crate) mod listener;
-pub(crate) mod plan;
-pub(crate) mod policies;
-pub(crate) mod precedence;
-pub(crate) mod redirect;
+mod listener;
+mod redirect;
 pub(crate) mod route;
 pub(crate) mod route_match;
-pub(crate) mod runtime;
-pub(crate) mod shadowed;
-pub(crate) mod tags;
-pub(crate) mod virtual_hosts;
+mod route_table;
+mod runtime;
+mod tags;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+
+use torii_ir as ir;
+
+use crate::policy::tracing;
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
+use crate::tls::secret;
+use crate::{cluster, endpoint};
+
+use route_table::EncodedTable;
+
+/// Incrementally renders the resources that all proxies of a gateway group share. The cost is
+/// proportional to the IR nodes that changed, and unchanged resources keep their `Arc`.
+///
+/// The cache never affects the output: after any sequence of gateways, the result equals that of a
+/// new renderer.
+#[derive(Debug, Default)]
+pub struct GatewayRenderer {
+    last: ir::Gateway,
+    tables: BTreeMap<Arc<str>, EncodedTable>,
+    snapshot: XdsSnapshot,
+}
+
+impl GatewayRenderer {
+    /// Returns the gateway's route configurations, clusters, endpoints and secrets.
+    pub fn render(&mut self, gateway: &ir::Gateway) -> XdsSnapshot {
+        let Self {
+            last,
+            tables,
+            snapshot,
+        } = self;
+        for (name, _) in tables.extract_if(.., |name, _| !gateway.route_tables.contains_key(name)) {
+            snapshot.remove(TypeUrl::Route, &name);
+        }
+        for (name, table) in &gateway.route_tables {
+            if let Some(resource) = tables.entry(name.clone()).or_default().update(name, table) {
+                snapshot.upsert(TypeUrl::Route, resource);
+            }
+        }
+        update(
+            snapshot,
+            TypeUrl::Cluster,
+            (&last.clusters, &gateway.clusters),
+            cluster::render,
+        );
+        update(
+            snapshot,
+            TypeUrl::Endpoint,
+            (&last.endpoints, &gateway.endpoints),
+            endpoint::render,
+        );
+        if last.collector != gateway.collector {
+            if let Some(collector) = &last.collector {
+                snapshot.remove(TypeUrl::Cluster, &collector.cluster);
+            }
+            if let Some(collector) = &gateway.collector {
+                let resource = XdsResource::new(&*collector.cluster, &tracing::cluster(collector));
+                snapshot.insert(TypeUrl::Cluster, resource);
+            }
+        }
+        for name in last
+            .secrets
+            .keys()
+            .filter(|name| !gateway.secrets.contains_key(name))
+        {
+            snapshot.remove(TypeUrl::Secret, name.as_str());
+        }
+        for (name, node) in &gateway.secrets {
+            if last.secrets.get(name) != Some(node) {
+                snapshot.upsert(TypeUrl::Secret, secret::render(name, &node.content));
+            }
+        }
+        last.clone_from(gateway);
+        snapshot.clone()
+    }
+}
+
+/// Renders the resources of one proxy that depend on its addresses: the listeners, and the runtime
+/// layer with their connection limits.
+pub fn render_listeners(gateway: &ir::Gateway, proxy: &ir::Proxy) -> XdsSnapshot {
+    let mut snapshot = XdsSnapshot::new();
+    let listeners = gateway.listeners.iter();
+    for resource in listeners.filter_map(|node| listener::render(gateway, proxy, node)) {
+        snapshot.insert(TypeUrl::Listener, resource);
+    }
+    snapshot.insert(TypeUrl::Runtime, runtime::render(&gateway.listeners));
+    snapshot
+}
+
+type Nodes<T> = OrdMap<Arc<str>, Arc<T>>;
+
+/// Renders or removes the nodes that differ between two versions of a map.
+fn update<T: PartialEq>(
+    snapshot: &mut XdsSnapshot,
+    type_url: TypeUrl,
+    (before, after): (&Nodes<T>, &Nodes<T>),
+    render: fn(&str, &T) -> XdsResource,
+) {
+    for change in before.diff(after) {
+        match change {
+            DiffItem::Add(name, node)
+            | DiffItem::Update {
+                new: (name, node), ..
+            } => {
+                snapshot.upsert(type_url, render(name, node));
+            }
+            DiffItem::Remove(name, _) => drop(snapshot.remove(type_url, name)),
+        }
+    }
+}

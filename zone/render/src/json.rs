@@ -111,10 +111,10 @@ mod tests {
     use torii_proto::envoy::config::core::v3::data_source::Specifier;
     use torii_proto::envoy::extensions::transport_sockets::tls::v3::secret::Type;
     use torii_proto::envoy::extensions::transport_sockets::tls::v3::{Secret, TlsCertificate};
+    use torii_resource::redact::{MASK, MASK_BASE64};
 
     use super::*;
     use crate::resource::XdsResource;
-    use torii_resource::redact::{MASK, MASK_BASE64};
 
     fn certificate() -> XdsSnapshot {
         let inline = |text: &str| {

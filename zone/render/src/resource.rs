@@ -11,6 +11,7 @@ use bytes::Bytes;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
+use torii_ir::Diagnostic;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::config::endpoint::v3::ClusterLoadAssignment;
@@ -19,8 +20,6 @@ use torii_proto::envoy::config::route::v3::{RouteConfiguration, ScopedRouteConfi
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::Secret;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::service::runtime::v3::Runtime;
-use torii_proto::torii::status::v1::Severity;
-use torii_resource::ResourceKey;
 
 /// The resource types that Torii serves over xDS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -303,6 +302,14 @@ impl XdsSnapshot {
         Arc::make_mut(&mut self.types[type_url.index()]).insert(resource.shared_name(), resource)
     }
 
+    /// Inserts a resource unless an equal one is already present, which then keeps its `Arc`.
+    pub(crate) fn upsert(&mut self, type_url: TypeUrl, resource: impl Into<Arc<XdsResource>>) {
+        let resource = resource.into();
+        if self.get(type_url, &resource.name) != Some(&resource) {
+            self.insert(type_url, resource);
+        }
+    }
+
     /// Returns a snapshot in which each resource is replaced by `transform`. The maps are built in
     /// bulk because incremental inserts leave B-tree nodes half empty.
     pub(crate) fn map(
@@ -394,31 +401,15 @@ impl fmt::Debug for XdsSnapshot {
     }
 }
 
-/// A problem in a proxy's input resources. The rest of its configuration is still served.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-#[error("{xds_name}: {resource}: {field}: {reason}")]
-pub struct XdsResourceError {
-    /// Name of the affected listener or route configuration.
-    pub xds_name: String,
-    /// The Kuma resource that causes the problem.
-    pub resource: ResourceKey,
-    /// Path of the field in that resource, for example `conf.listeners[0].protocol`.
-    pub field: String,
-    /// The cause and the fix.
-    pub reason: String,
-    /// Impact on traffic.
-    pub severity: Severity,
-}
-
 /// The rendered configuration of one proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rendered {
     /// The resources to send to Envoy.
     pub resources: XdsSnapshot,
     /// Configuration that is not served, and why. Sorted.
-    pub errors: Vec<XdsResourceError>,
+    pub errors: Vec<Diagnostic>,
     /// Warnings about configuration that is served, such as a backend without endpoints. Sorted.
-    pub notes: Vec<XdsResourceError>,
+    pub notes: Vec<Diagnostic>,
 }
 
 #[cfg(test)]

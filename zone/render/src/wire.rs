@@ -100,6 +100,12 @@ pub(crate) fn millis(millis: u32) -> Option<Duration> {
     })
 }
 
+/// Converts a duration of the IR to a protobuf `Duration`.
+pub(crate) fn duration(duration: torii_ir::Duration) -> Duration {
+    let (seconds, nanos) = duration.seconds_and_nanos();
+    Duration { seconds, nanos }
+}
+
 /// Wraps a value for an optional `UInt32Value` field.
 pub(crate) fn uint32(value: u32) -> Option<UInt32Value> {
     Some(UInt32Value { value })

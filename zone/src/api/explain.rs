@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use torii_api::Problem;
 use torii_api_types::explain::{ExplainRequest, OutboundQuery};
-use torii_render::{
+use torii_explain::{
     GatewaySelectorError, OutboundContext, explain, explain_outbound, select_gateway,
 };
 use torii_runtime::blocking_pool;

@@ -11,10 +11,10 @@ use prost::Message as _;
 
 use torii_api::{AdmissionHooks, PlannedWrite, Problem, ProjectedState};
 use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
-use torii_render::last_known_good::{SecretUse, is_needed};
 use torii_resource::kinds::{ExternalService, Mesh, MeshGateway, MeshGatewayRoute, Secret};
 use torii_resource::{Kind, Resource, ResourceKey, Stamp};
 use torii_store::{Batch, Change, Op, View};
+use torii_translate::last_known_good::{SecretUse, is_needed};
 
 /// Prefix of the metadata keys.
 const PREFIX: &str = "last-good/";

@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_ir::Diagnostic;
 use torii_mesh::{PortConflict, ProxyId, ShadowedGateway};
 use torii_proto::torii::status::v1::{Problem, Severity};
-use torii_render::XdsResourceError;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Mesh;
 
@@ -121,7 +121,7 @@ fn port_conflict(conflict: &PortConflict) -> Problem {
 /// Rendering errors, deduplicated across the proxies that they affect.
 #[derive(Debug, Default)]
 pub(crate) struct ConfigErrors {
-    by_proxy: BTreeMap<ProxyId, Vec<XdsResourceError>>,
+    by_proxy: BTreeMap<ProxyId, Vec<Diagnostic>>,
     affected: BTreeMap<ErrorKey, BTreeSet<ProxyId>>,
 }
 
@@ -134,8 +134,8 @@ struct ErrorKey {
     severity: Severity,
 }
 
-impl From<&XdsResourceError> for ErrorKey {
-    fn from(error: &XdsResourceError) -> Self {
+impl From<&Diagnostic> for ErrorKey {
+    fn from(error: &Diagnostic) -> Self {
         Self {
             resource: error.resource.clone(),
             field: error.field.clone(),
@@ -147,7 +147,7 @@ impl From<&XdsResourceError> for ErrorKey {
 
 impl ConfigErrors {
     /// Replaces a proxy's rendering errors. Returns whether they changed.
-    pub(crate) fn set(&mut self, id: &ProxyId, errors: Vec<XdsResourceError>) -> bool {
+    pub(crate) fn set(&mut self, id: &ProxyId, errors: Vec<Diagnostic>) -> bool {
         let current = self.by_proxy.get(id).map_or(&[][..], Vec::as_slice);
         if current == errors {
             return false;

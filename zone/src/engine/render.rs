@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_ir::SecretString;
 use torii_mesh::{GatewayGroupView, ProxyId, SidecarView};
-use torii_render::tls::SecretString;
 use torii_render::{
     DataplaneFeatures, EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer,
     ProxyIdentity, Rendered, ScopedRouteTables, XdsInterner,

@@ -3,7 +3,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::
     Header, Path, Query,
 };
 
-use super::{MatchRank, find_shadowed, literal_prefix, unsatisfiable_reason};
+use super::{HttpMatch, MatchRank, find_shadowed, literal_prefix};
 
 const EXACT: i32 = 0;
 const PREFIX: i32 = 1;
@@ -31,13 +31,18 @@ fn header(base: Match, kind: i32, value: &str) -> Match {
     }
 }
 
+fn unsatisfiable_reason(route_match: &Match) -> Option<String> {
+    super::unsatisfiable_reason(&route_match.into())
+}
+
 /// Returns `(shadowed, shadowing)` index pairs. Matches of equal rank keep their given order.
 fn shadowed(matches: &[Match]) -> Vec<(usize, usize)> {
-    let ranks: Vec<MatchRank> = matches.iter().map(MatchRank::new).collect();
+    let matches: Vec<HttpMatch> = matches.iter().map(HttpMatch::from).collect();
+    let ranks: Vec<MatchRank<'_>> = matches.iter().map(HttpMatch::rank).collect();
     let mut order: Vec<usize> = (0..matches.len()).collect();
     order.sort_by(|left, right| ranks[*left].cmp(&ranks[*right]));
-    let sorted: Vec<&MatchRank> = order.iter().map(|index| &ranks[*index]).collect();
-    let found = find_shadowed(&sorted, |index| Some(&matches[order[index]]));
+    let sorted: Vec<MatchRank<'_>> = order.iter().map(|index| ranks[*index]).collect();
+    let found = find_shadowed(&sorted, |index| &matches[order[index]]);
     let found = found.into_iter();
     found
         .map(|(later, earlier)| (order[later], order[earlier]))

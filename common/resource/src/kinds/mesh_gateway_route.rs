@@ -1,6 +1,7 @@
 //! MeshGatewayRoute: routes the requests and connections that a MeshGateway's listeners accept.
 
 mod header;
+mod route_match;
 mod shadowed;
 #[cfg(test)]
 mod tests;

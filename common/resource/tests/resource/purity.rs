@@ -2,7 +2,15 @@
 
 use std::path::Path;
 
-const NO_IO_CRATES: [&str; 4] = ["common/resource", "common/vip", "zone/mesh", "zone/render"];
+const NO_IO_CRATES: [&str; 7] = [
+    "common/resource",
+    "common/vip",
+    "zone/explain",
+    "zone/ir",
+    "zone/mesh",
+    "zone/render",
+    "zone/translate",
+];
 const IO_LIBRARIES: [&str; 14] = [
     "tokio",
     "tokio-stream",

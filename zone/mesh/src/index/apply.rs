@@ -1,6 +1,5 @@
 //! Applies one resource change to the index and records the affected proxies.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_resource::{Kind, Resource, ResourceKey, kinds};
@@ -151,9 +150,11 @@ impl Index {
             affected.mark_removed(before.proxy.id.clone());
         }
         let addresses = self.egresses.values().map(|egress| egress.listener.clone());
-        let egresses: BTreeSet<Egress> = addresses.collect();
+        let mut egresses: Vec<Egress> = addresses.collect();
+        egresses.sort_unstable();
+        egresses.dedup_by(|next, kept| (&next.address, next.port) == (&kept.address, kept.port));
         if !egresses.iter().eq(self.context.egresses.iter()) {
-            self.context.egresses = egresses.into_iter().collect();
+            self.context.egresses = egresses.into();
             for index in self.meshes.values_mut() {
                 index.context_changed(true, affected);
             }

@@ -13,6 +13,8 @@ pub struct Egress {
     pub address: String,
     /// Port.
     pub port: u32,
+    /// Name of the ZoneEgress.
+    pub name: Arc<str>,
 }
 
 /// A decoded ZoneEgress.
@@ -43,6 +45,7 @@ impl IndexedEgress {
             listener: Egress {
                 address: networking.address,
                 port: networking.port,
+                name: resource.key.name.as_str().into(),
             },
             proxy: Arc::new(proxy),
         })

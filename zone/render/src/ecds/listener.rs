@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::{Message as _, Name as _};
 
+use torii_ir::name::ANY_HOST;
 use torii_proto::envoy::config::core::v3::{ExtensionConfigSource, TypedExtensionConfig};
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChainMatch};
@@ -25,7 +26,6 @@ use torii_proto::envoy::google::protobuf::Any;
 use crate::ecds::rate_limit;
 use crate::policy::rate_limit::FILTER;
 use crate::resource::{XdsResource, XdsResourceVersion};
-use crate::upstream::name;
 use crate::wire;
 
 /// Field numbers of `Listener.filter_chains` and `Listener.default_filter_chain`.
@@ -146,7 +146,7 @@ fn chain_server_names(chain: &Bytes) -> String {
     let chain_match = chain_match.and_then(|field| FilterChainMatch::decode(field.content).ok());
     match chain_match.map(|chain_match| chain_match.server_names) {
         Some(names) if !names.is_empty() => names.join(","),
-        _ => name::ANY_HOST.to_owned(),
+        _ => ANY_HOST.to_owned(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use torii_mesh::GatewayGroupView;
+use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::config::route::v3::RateLimit as RateLimitActions;
 use torii_proto::envoy::config::route::v3::rate_limit::Action;
@@ -20,8 +20,6 @@ use torii_proto::envoy::r#type::metadata::v3::MetadataKey;
 use torii_proto::envoy::r#type::metadata::v3::metadata_key::PathSegment;
 use torii_proto::envoy::r#type::metadata::v3::metadata_key::path_segment::Segment;
 use torii_proto::envoy::r#type::v3::TokenBucket;
-use torii_resource::kinds::RateLimit;
-use torii_resource::policy::Policy;
 
 use crate::policy::rate_limit::{self, FILTER, POLICY_KEY};
 use crate::resource::XdsResource;
@@ -56,27 +54,13 @@ struct FilterAssignment {
 }
 
 impl RateLimitFilters {
-    /// Assigns every RateLimit that selects a listener of the group, whether or not a route uses
-    /// it, so that adding a route changes nothing here.
-    pub(crate) fn new(group: &GatewayGroupView) -> Self {
-        let mut policies: BTreeMap<&str, &Policy<RateLimit>> = BTreeMap::new();
-        for listener in &group.listeners {
-            let candidates = listener.policies.of_kind::<RateLimit>();
-            policies.extend(
-                candidates
-                    .iter()
-                    .map(|candidate| (&*candidate.policy.key.name, candidate.policy)),
-            );
-        }
-        let mut policies: Vec<_> = policies.into_iter().collect();
-        // Oldest first, so that a new policy does not displace an existing one.
-        policies.sort_by_key(|(name, policy)| (policy.created, *name));
+    /// Assigns the rate limits of a gateway. They must be ordered oldest first, so that a new one
+    /// does not displace an existing one.
+    pub(crate) fn new(limits: &[ir::RateLimit]) -> Self {
         let mut filters = [const { Vec::new() }; FILTER_COUNT];
         let mut assignments = BTreeMap::new();
-        for (name, policy) in policies {
-            let Ok(Some(limit)) = rate_limit::limit(&policy.spec) else {
-                continue;
-            };
+        for limit in limits {
+            let (name, limit) = (&*limit.source.resource.name, rate_limit::config(limit));
             let Some(filter) = choose_filter(&filters, name, &limit) else {
                 continue;
             };

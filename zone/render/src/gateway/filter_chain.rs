@@ -5,8 +5,9 @@
 //! deprecates. The Kuma spec explains each of them. Torii's own values are explained in
 //! `docs/reference/defaults.md`.
 
-use std::sync::Arc;
+use std::net::IpAddr;
 
+use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::config::core::v3::{
     CidrRange, Http2ProtocolOptions, HttpProtocolOptions, TypedExtensionConfig,
@@ -31,12 +32,10 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
     ClusterSpecifier, WeightedCluster,
 };
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
-use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TracingBackend};
 
-use crate::gateway::plan::TcpTarget;
+use crate::cluster::STREAM_WINDOW;
 use crate::policy::{access_log, fault_injection, rate_limit, tracing};
-use crate::upstream::cluster::STREAM_WINDOW;
-use crate::upstream::name;
+use crate::stats;
 use crate::{http, wire};
 
 /// IPv4 networks whose clients are treated as internal (choices §1: `ipam.knownInternalCIDRs` of
@@ -53,7 +52,7 @@ const INTERNAL_V6: [(&str, u32); 3] = [("fc00::", 7), ("fd00::", 8), ("::1", 128
 
 /// The kind of HTTP clients that connect to a filter chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DownstreamKind {
+pub(super) enum DownstreamKind {
     /// Any client, including browsers.
     Any,
     /// Only other Envoy proxies.
@@ -73,37 +72,16 @@ const CONNECTION_WINDOW: u32 = 4 * STREAM_WINDOW;
 
 /// Proxy-level settings needed to build the filters of a chain.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ChainContext<'a> {
-    pub(crate) mesh: &'a str,
-    /// The proxy's service name.
-    pub(crate) service: &'a str,
-    /// The listen address.
-    pub(crate) address: &'a str,
-    /// Whether this or any additional listen address is IPv6.
-    pub(crate) has_v6: bool,
-    pub(crate) log: Option<&'a LoggingBackend>,
-    /// Path of the pipe from which the data plane agent reads access logs.
-    pub(crate) log_pipe: Option<&'a str>,
-    pub(crate) trace: Option<&'a TracingBackend>,
-}
-
-impl<'a> ChainContext<'a> {
-    /// Returns the traffic origin that is written to access logs.
-    pub(crate) fn log_origin(&self) -> access_log::LogOrigin<'a> {
-        access_log::LogOrigin {
-            mesh: self.mesh,
-            service: self.service,
-            address: self.address,
-            destination: "*",
-            direction: "INBOUND",
-            pipe: self.log_pipe,
-        }
-    }
+pub(super) struct ChainContext<'a> {
+    pub(super) gateway: &'a ir::Gateway,
+    pub(super) proxy: &'a ir::Proxy,
+    /// The primary listen address.
+    pub(super) address: &'a str,
 }
 
 /// Builds the HTTP connection manager filter for the route configuration `routes`. `hostname` is
 /// the SNI that selects the chain, or `*` for any.
-pub(crate) fn http(
+pub(super) fn http(
     routes: &str,
     hostname: &str,
     downstream: DownstreamKind,
@@ -117,19 +95,23 @@ pub(crate) fn http(
 }
 
 /// Builds the TCP proxy filter.
-pub(crate) fn tcp(target: &TcpTarget, context: ChainContext<'_>) -> Filter {
-    let log = context
-        .log
-        .and_then(|backend| access_log::tcp(backend, &context.log_origin()).ok());
+pub(super) fn tcp(route: &ir::TcpRoute, context: ChainContext<'_>) -> Filter {
+    let backends = route.backends.iter();
+    let weights: Vec<_> = backends
+        .map(|backend| (backend.target.cluster(), backend.weight))
+        .collect();
+    let attempts = route.max_connect_attempts.as_ref();
     let proxy = TcpProxy {
-        stat_prefix: name::stats_name(context.service),
-        cluster_specifier: Some(cluster_specifier(&target.weights)),
-        max_connect_attempts: target
-            .connections
-            .max_connect_attempts
-            .and_then(wire::uint32),
-        idle_timeout: Some(target.connections.idle_timeout),
-        access_log: log.into_iter().collect(),
+        stat_prefix: stats::name(&context.gateway.service),
+        cluster_specifier: Some(cluster_specifier(&weights)),
+        max_connect_attempts: attempts.and_then(|attempts| wire::uint32(attempts.value)),
+        idle_timeout: Some(wire::duration(route.idle_timeout.value)),
+        access_log: context
+            .proxy
+            .tcp_log
+            .iter()
+            .map(access_log::logger)
+            .collect(),
         ..TcpProxy::default()
     };
     Filter {
@@ -139,14 +121,14 @@ pub(crate) fn tcp(target: &TcpTarget, context: ChainContext<'_>) -> Filter {
 }
 
 /// Returns the TCP proxy's cluster specifier. All weights must be nonzero.
-pub(crate) fn cluster_specifier(weights: &[(Arc<str>, u32)]) -> ClusterSpecifier {
+pub(crate) fn cluster_specifier(weights: &[(&str, u32)]) -> ClusterSpecifier {
     match weights {
-        [(only, _)] => ClusterSpecifier::Cluster(only.to_string()),
+        [(only, _)] => ClusterSpecifier::Cluster((*only).to_owned()),
         several => ClusterSpecifier::WeightedClusters(WeightedCluster {
             clusters: several
                 .iter()
                 .map(|(cluster, weight)| ClusterWeight {
-                    name: cluster.to_string(),
+                    name: (*cluster).to_owned(),
                     weight: *weight,
                     ..ClusterWeight::default()
                 })
@@ -162,15 +144,15 @@ fn connection_manager(
     context: ChainContext<'_>,
 ) -> HttpConnectionManager {
     let enabled = || Some(BoolValue { value: true });
-    let log = context
-        .log
-        .and_then(|backend| access_log::http(backend, &context.log_origin()).ok());
     HttpConnectionManager {
-        stat_prefix: name::stats_name(context.service),
-        access_log: log.into_iter().collect(),
-        tracing: context
-            .trace
-            .and_then(|backend| tracing::tracing(backend, context.service).ok()),
+        stat_prefix: stats::name(&context.gateway.service),
+        access_log: context
+            .proxy
+            .http_log
+            .iter()
+            .map(access_log::logger)
+            .collect(),
+        tracing: context.proxy.tracing.as_ref().map(tracing::tracing),
         server_name: "Kuma Gateway".to_owned(),
         route_specifier: Some(RouteSpecifier::Rds(Rds {
             config_source: Some(wire::ads()),
@@ -200,7 +182,7 @@ fn connection_manager(
             allow_connect: downstream == DownstreamKind::EnvoyOnly,
             ..Http2ProtocolOptions::default()
         }),
-        internal_address_config: Some(internal_addresses(context.has_v6)),
+        internal_address_config: Some(internal_addresses(&context.proxy.addresses)),
         upgrade_configs: vec![UpgradeConfig {
             upgrade_type: "websocket".to_owned(),
             ..UpgradeConfig::default()
@@ -219,7 +201,8 @@ fn default_host(hostname: &str, address: &str) -> String {
     }
 }
 
-fn internal_addresses(has_v6: bool) -> InternalAddressConfig {
+fn internal_addresses(listen_addresses: &[IpAddr]) -> InternalAddressConfig {
+    let has_v6 = listen_addresses.iter().any(IpAddr::is_ipv6);
     let v6: &[_] = if has_v6 { &INTERNAL_V6 } else { &[] };
     let ranges = INTERNAL_V4
         .iter()

@@ -1,265 +1,132 @@
-//! Merges a gateway's listeners by port, validates them, and groups those that share a route
-//! configuration (gateway-xds §1.5, §1.6).
-//!
-//! The Envoy messages are built in `plan`.
+//! Renders the listeners of one gateway proxy (gateway-xds §2).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
 
-use torii_mesh::{Gateway, GatewayGroupView, ListenerView};
-use torii_proto::kuma::mesh::v1alpha1::certificate_authority_backend::Mode as CaMode;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
+use torii_ir::name::ANY_HOST;
+use torii_ir::{self as ir, DownstreamTls, Traffic};
+use torii_proto::envoy::config::core::v3::TrafficDirection;
+use torii_proto::envoy::config::listener::v3::{
+    AdditionalAddress, FilterChain, FilterChainMatch, Listener,
+};
+use torii_proto::envoy::google::protobuf::BoolValue;
 
-use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::upstream::name;
+use crate::cluster::BUFFER_LIMIT;
+use crate::gateway::filter_chain::{self, ChainContext, DownstreamKind};
+use crate::resource::XdsResource;
+use crate::tls::inspector::tls_inspector;
+use crate::tls::{TlsSocket, context};
+use crate::wire;
 
-/// The valid listeners of one port.
-#[derive(Debug)]
-pub(crate) struct ListenerPort<'a> {
-    pub(crate) number: u32,
-    /// Name of the Envoy listener: `<gateway>:<PROTOCOL>:<port>`.
-    pub(crate) name: String,
-    pub(crate) protocol: Protocol,
-    /// Whether this is a cross-mesh listener, which accepts only mesh mTLS (gateway-xds §2.6).
-    pub(crate) cross_mesh: bool,
-    /// Maximum number of connections, or 0 for no listener-specific limit.
-    pub(crate) connection_limit: u32,
-    /// Listener groups in filter chain order.
-    pub(crate) groups: Vec<ListenerGroup<'a>>,
-}
-
-/// Listeners of a port that share one filter chain and one route configuration, because the
-/// connection alone does not distinguish them.
-///
-/// An HTTP or TCP port has a single group. An HTTPS or TLS port has one group per hostname.
-#[derive(Debug)]
-pub(crate) struct ListenerGroup<'a> {
-    /// `*`, or the hostname of the group's only listener.
-    pub(crate) hostname: String,
-    /// Name of the route configuration. For TCP and TLS it only identifies the group.
-    pub(crate) routes: String,
-    /// The listeners with their hostnames, which are valid and unique.
-    pub(crate) listeners: Vec<(String, &'a ListenerView)>,
-}
-
-impl ListenerPort<'_> {
-    /// Returns whether the port serves HTTP routes.
-    pub(crate) fn is_http(&self) -> bool {
-        matches!(self.protocol, Protocol::Http | Protocol::Https)
-    }
-
-    /// Returns whether the port serves HTTP over TLS that the gateway terminates.
-    pub(crate) fn is_secure(&self) -> bool {
-        self.protocol == Protocol::Https || self.cross_mesh
-    }
-}
-
-/// Returns the gateway's ports in ascending order. Invalid listeners are reported and skipped.
-pub(crate) fn ports<'a>(
-    view: &'a GatewayGroupView,
-    report: &mut RenderDiagnostics,
-) -> Vec<ListenerPort<'a>> {
-    let Some(gateway) = &view.gateway else {
-        return Vec::new();
-    };
-    let mut by_port: BTreeMap<u32, Vec<&ListenerView>> = BTreeMap::new();
-    for listener in &view.listeners {
-        by_port
-            .entry(listener.spec.port)
-            .or_default()
-            .push(listener);
-    }
-    let ports = by_port
-        .into_iter()
-        .filter_map(|(number, listeners)| build_port(view, gateway, number, &listeners, report));
-    ports.collect()
-}
-
-/// Returns whether the protocol selects a listener group by SNI.
-fn uses_sni(protocol: Protocol) -> bool {
-    matches!(protocol, Protocol::Https | Protocol::Tls)
-}
-
-fn build_port<'a>(
-    view: &GatewayGroupView,
-    gateway: &Gateway,
-    number: u32,
-    candidates: &[&'a ListenerView],
-    report: &mut RenderDiagnostics,
-) -> Option<ListenerPort<'a>> {
-    let first = candidates.first()?;
-    let protocol = first.spec.protocol();
-    let name = format!("{}:{}:{number}", gateway.key.name, protocol.as_str_name());
-    let mut hostnames = BTreeSet::new();
-    let mut listeners = Vec::new();
-    for listener in candidates {
-        let checked = validate(listener, first, view).and_then(|hostname| {
-            if hostnames.insert(hostname.clone()) {
-                Ok(hostname)
-            } else {
-                let reason = "multiple listeners for hostname on this port";
-                Err(("hostname", reason.to_owned()))
-            }
-        });
-        match checked {
-            Ok(hostname) => {
-                warn_if_permissive(view, gateway, listener, &name, report);
-                listeners.push((hostname, *listener));
-            }
-            Err((field, reason)) => {
-                let location = DiagnosticLocation {
-                    xds_name: &name,
-                    resource: &gateway.key,
-                };
-                let field = format!("conf.listeners[{}].{field}", listener.index);
-                report.outage(location, field, reason);
-            }
-        }
-    }
-    if listeners.is_empty() {
+/// Renders a listener. Returns `None` if it has no filter chains or the proxy has no address.
+pub(super) fn render(
+    gateway: &ir::Gateway,
+    proxy: &ir::Proxy,
+    listener: &ir::Listener,
+) -> Option<XdsResource> {
+    let (primary, others) = proxy.addresses.split_first()?;
+    if listener.chains.is_empty() {
         return None;
     }
-    // Use the limit of any listener that sets one. Validation rejects conflicting limits
-    // (gateway-xds §10.5).
-    let limits = listeners
-        .iter()
-        .filter_map(|(_, listener)| listener.spec.resources);
-    let connection_limit = limits
-        .map(|resources| resources.connection_limit)
-        .max()
-        .unwrap_or_default();
-    Some(ListenerPort {
-        number,
-        protocol,
-        cross_mesh: first.spec.cross_mesh,
-        connection_limit,
-        groups: group_listeners(&name, protocol, listeners),
-        name,
-    })
-}
-
-fn group_listeners<'a>(
-    port: &str,
-    protocol: Protocol,
-    mut listeners: Vec<(String, &'a ListenerView)>,
-) -> Vec<ListenerGroup<'a>> {
-    if !uses_sni(protocol) {
-        return vec![ListenerGroup {
-            hostname: name::ANY_HOST.to_owned(),
-            routes: format!("{port}:*"),
-            listeners,
-        }];
-    }
-    listeners
-        .sort_by(|(left, _), (right, _)| name::specificity(left).cmp(&name::specificity(right)));
-    let groups = listeners
-        .into_iter()
-        .map(|(hostname, listener)| ListenerGroup {
-            routes: format!("{port}:{hostname}"),
-            listeners: vec![(hostname.clone(), listener)],
-            hostname,
-        });
-    groups.collect()
-}
-
-/// Validates a listener. Returns its normalized hostname, or the invalid field and the reason.
-fn validate(
-    listener: &ListenerView,
-    first: &ListenerView,
-    view: &GatewayGroupView,
-) -> Result<String, (&'static str, String)> {
-    let spec = &listener.spec;
-    let invalid = |field, reason: &str| Err((field, reason.to_owned()));
-    if !(1..=65_535).contains(&spec.port) {
-        return invalid("port", "port must be in the range [1, 65535]");
-    }
-    if spec.protocol() != first.spec.protocol() {
-        return invalid(
-            "protocol",
-            "protocol conflicts with other listeners on this port",
-        );
-    }
-    if spec.cross_mesh != first.spec.cross_mesh {
-        return invalid(
-            "crossMesh",
-            "cannot mix crossMesh and other listeners on one port: use a different port",
-        );
-    }
-    let mode = spec.tls.as_ref().map_or(Mode::None, |tls| tls.mode());
-    match (spec.protocol(), mode) {
-        (Protocol::None, _) => {
-            return invalid(
-                "protocol",
-                "missing or unknown protocol: use HTTP, HTTPS, TCP or TLS",
-            );
-        }
-        (Protocol::Http, _) if spec.cross_mesh => validate_cross_mesh(view)?,
-        (_, _) if spec.cross_mesh => {
-            return invalid(
-                "protocol",
-                "protocol is not supported with crossMesh: use HTTP",
-            );
-        }
-        (Protocol::Https | Protocol::Tls, Mode::Terminate) | (Protocol::Tls, Mode::Passthrough) => {
-        }
-        (Protocol::Https, Mode::Passthrough) => {
-            return invalid(
-                "tls.mode",
-                "mode is not supported on HTTPS listeners: use TERMINATE",
-            );
-        }
-        (Protocol::Https | Protocol::Tls, Mode::None) => {
-            return invalid(
-                "tls.mode",
-                "cannot be empty: use TERMINATE, or PASSTHROUGH with TLS",
-            );
-        }
-        (Protocol::Http | Protocol::Tcp, _) => {}
-    }
-    name::normalize_host(&spec.hostname).ok_or_else(|| {
-        let reason = format!(
-            "'{}' must be a DNS name, optionally prefixed with '*.'",
-            spec.hostname
-        );
-        ("hostname", reason)
-    })
-}
-
-/// Warns about a cross-mesh listener in a PERMISSIVE mesh. Kuma proxies may send plaintext to such
-/// a mesh, but a cross-mesh listener never accepts it (mesh-traffic §1.9).
-fn warn_if_permissive(
-    view: &GatewayGroupView,
-    gateway: &Gateway,
-    listener: &ListenerView,
-    listener_name: &str,
-    report: &mut RenderDiagnostics,
-) {
-    let mesh = &view.upstreams.mesh;
-    let permissive = mesh
-        .mtls()
-        .is_some_and(|ca| ca.mode() == CaMode::Permissive);
-    if !listener.spec.cross_mesh || !permissive {
-        return;
-    }
-    let location = DiagnosticLocation {
-        xds_name: listener_name,
-        resource: &gateway.key,
+    let chain_context = ChainContext {
+        gateway,
+        proxy,
+        address: &primary.to_string(),
     };
-    let field = format!("conf.listeners[{}].crossMesh", listener.index);
-    let reason = format!(
-        "Mesh {} uses PERMISSIVE mTLS, so Kuma proxies may send plaintext, which this listener rejects: use STRICT",
-        mesh.name
-    );
-    report.note(location, field, reason);
+    let address = |ip: &IpAddr| Some(wire::address(&ip.to_string(), listener.port));
+    let additional = others.iter().map(|ip| AdditionalAddress {
+        address: address(ip),
+        ..AdditionalAddress::default()
+    });
+    let (mut chains, mut routes, mut clusters, mut secrets) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for chain in &listener.chains {
+        let tls = tls_socket(chain, &gateway.mesh);
+        secrets.extend(tls.iter().flat_map(|tls| &tls.secrets).cloned());
+        chains.push(build_chain(chain, tls, chain_context));
+        match &chain.traffic {
+            Traffic::Http { route_table } => {
+                routes.push(route_table.clone());
+                clusters.extend(proxy.tracing.iter().map(|tracing| tracing.cluster.clone()));
+            }
+            Traffic::Tcp(route) => {
+                let backends = route.backends.iter();
+                clusters.extend(backends.map(|backend| Arc::from(backend.target.cluster())));
+            }
+        }
+    }
+    // The inspector waits for the client's first bytes, so plaintext ports must not have it. It
+    // would stall server-first protocols such as MySQL and SMTP.
+    let uses_tls = listener
+        .chains
+        .iter()
+        .any(|chain| chain.tls != DownstreamTls::None);
+    let message = Listener {
+        name: listener.name.clone(),
+        address: address(primary),
+        additional_addresses: additional.collect(),
+        traffic_direction: TrafficDirection::Inbound as i32,
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
+        enable_reuse_port: Some(BoolValue { value: true }),
+        listener_filters: uses_tls.then(tls_inspector).into_iter().collect(),
+        filter_chains: chains,
+        ..Listener::default()
+    };
+    let resource = XdsResource::new(&listener.name, &message);
+    Some(
+        resource
+            .with_routes(routes)
+            .with_clusters(clusters)
+            .with_secrets(secrets),
+    )
 }
 
-fn validate_cross_mesh(view: &GatewayGroupView) -> Result<(), (&'static str, String)> {
-    let mesh = &view.upstreams.mesh.name;
-    if view.upstreams.mesh.mtls().is_none() {
-        let reason = format!(
-            "mTLS must be enabled for crossMesh-enabled MeshGateways: enable it in Mesh {mesh}"
-        );
-        return Err(("crossMesh", reason));
+/// Returns the transport socket of a chain that terminates TLS.
+fn tls_socket(chain: &ir::Chain, mesh: &str) -> Option<TlsSocket> {
+    match &chain.tls {
+        DownstreamTls::None | DownstreamTls::Passthrough => None,
+        DownstreamTls::Terminate(certificates) => {
+            let http = matches!(chain.traffic, Traffic::Http { .. });
+            Some(context::downstream(certificates, http))
+        }
+        DownstreamTls::Mesh => Some(context::cross_mesh(mesh)),
     }
-    Ok(())
+}
+
+fn build_chain(
+    chain: &ir::Chain,
+    tls: Option<TlsSocket>,
+    chain_context: ChainContext<'_>,
+) -> FilterChain {
+    let is_mesh = chain.tls == DownstreamTls::Mesh;
+    let server_name = Some(&chain.server_name).filter(|name| *name != ANY_HOST);
+    let chain_match = (chain.tls != DownstreamTls::None).then(|| FilterChainMatch {
+        server_names: server_name.cloned().into_iter().collect(),
+        transport_protocol: "tls".to_owned(),
+        application_protocols: is_mesh
+            .then(|| context::MESH_ALPN.to_owned())
+            .into_iter()
+            .collect(),
+        ..FilterChainMatch::default()
+    });
+    let filter = match &chain.traffic {
+        Traffic::Http { route_table } => {
+            let downstream = if is_mesh {
+                DownstreamKind::EnvoyOnly
+            } else {
+                DownstreamKind::Any
+            };
+            filter_chain::http(route_table, &chain.server_name, downstream, chain_context)
+        }
+        Traffic::Tcp(route) => filter_chain::tcp(route, chain_context),
+    };
+    FilterChain {
+        filter_chain_match: chain_match,
+        transport_socket_connect_timeout: tls
+            .as_ref()
+            .and_then(|_| wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS)),
+        transport_socket: tls.map(|tls| tls.socket),
+        filters: vec![filter],
+        ..FilterChain::default()
+    }
 }

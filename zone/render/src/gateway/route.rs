@@ -1,14 +1,13 @@
 //! Encodes Envoy route configurations, virtual hosts and routes
 //! (gateway-xds §3.1, §3.2, §3.5-§3.7).
 //!
-//! Each route is encoded once and appended to its encoded virtual host. The caller decides which
-//! routes exist and in which order.
+//! The parts are encoded separately, so that `route_table` can reuse the bytes of unchanged routes.
 
 use prost::Message as _;
 
+use torii_ir::{self as ir, Action, Fallback};
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
-use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
-use torii_proto::envoy::config::core::v3::{DataSource, HeaderValue, HeaderValueOption, Metadata};
+use torii_proto::envoy::config::core::v3::{DataSource, Metadata};
 use torii_proto::envoy::config::route::v3::route::Action as EnvoyAction;
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::virtual_host::TlsRequirementType;
@@ -17,14 +16,10 @@ use torii_proto::envoy::config::route::v3::{
 };
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{BoolValue, Struct, UInt64Value, Value};
-use torii_resource::tags::Tags;
 
-use crate::gateway::action::{self, RouteContext, RouteHost};
-use crate::gateway::entry::{RouteEntry, RuleAction};
-use crate::gateway::filter::HeaderMutations;
-use crate::gateway::{redirect, route_match, tags};
-use crate::policy::{rate_limit, retry};
-use crate::wire;
+use crate::gateway::{action, redirect, route_match, tags};
+use crate::policy::{fault_injection, rate_limit, retry};
+use crate::{header, wire};
 
 /// Field number of `RouteConfiguration.virtual_hosts`.
 pub(crate) const VIRTUAL_HOSTS: u32 = 2;
@@ -37,13 +32,11 @@ pub(crate) const TYPED_PER_FILTER_CONFIG: u32 = 13;
 /// buffer (32 KiB), a larger upload would fail if the first endpoint is unreachable.
 const MAX_BUFFERED_BODY_BYTES: u64 = 1_048_576;
 
-/// Misdirected Request: makes the client retry on a new connection (RFC 9110 §15.5.20).
-pub(crate) const MISDIRECTED: u32 = 421;
 /// Body of the 404 response of a virtual host without routes.
 const NO_ROUTES_BODY: &str = "This is a Kuma MeshGateway. No routes match this MeshGateway!\n";
 
 /// Encodes a route configuration without its virtual hosts.
-pub(crate) fn encode_config_head(name: &str, tags: &Tags) -> Vec<u8> {
+pub(super) fn encode_config_head(name: &str, tags: &str) -> Vec<u8> {
     RouteConfiguration {
         name: name.to_owned(),
         ignore_port_in_host_matching: true,
@@ -58,71 +51,106 @@ pub(crate) fn encode_config_head(name: &str, tags: &Tags) -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// Encodes a virtual host without its routes. `secure` is whether the listener terminates TLS
-/// (gateway-xds §3.2).
-pub(crate) fn encode_host_head(
-    hostname: &str,
-    secure: bool,
-    retry: Option<&RetryPolicy>,
-) -> Vec<u8> {
-    let mut host = VirtualHost {
-        name: hostname.to_owned(),
-        domains: vec![hostname.to_owned()],
+/// Encodes a virtual host without its routes, but with its fallback route (gateway-xds §3.2).
+/// `retry` is the policy for routes that set none.
+pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolicy>) -> Vec<u8> {
+    let require_tls = if host.require_tls {
+        TlsRequirementType::All
+    } else {
+        TlsRequirementType::None
+    };
+    VirtualHost {
+        name: host.domain.clone(),
+        domains: vec![host.domain.clone()],
+        routes: host.fallback.map(fallback_route).into_iter().collect(),
+        require_tls: require_tls as i32,
+        response_headers_to_add: header::options(&host.response.values),
+        response_headers_to_remove: host.response.remove.clone(),
         retry_policy: retry.cloned(),
         request_body_buffer_limit: Some(UInt64Value {
             value: MAX_BUFFERED_BODY_BYTES,
         }),
         ..VirtualHost::default()
-    };
-    if secure {
-        host.require_tls = TlsRequirementType::All as i32;
-        // Browsers cache this for a year, so it does not include subdomains and does not override
-        // the service's own header.
-        host.response_headers_to_add = vec![header(
-            "Strict-Transport-Security",
-            "max-age=31536000",
-            HeaderAppendAction::AddIfAbsent,
-        )];
     }
-    host.encode_to_vec()
+    .encode_to_vec()
 }
 
-/// Encodes an entry and appends it to a virtual host.
-///
-/// The output depends only on the entry, `route_host`, the properties of the entry's destinations
-/// and the view in `context`, so it can be cached.
-pub(crate) fn write<'a>(
-    entry: &RouteEntry<'a>,
-    route_host: RouteHost<'_>,
-    context: &mut RouteContext<'a>,
-    virtual_host: &mut Vec<u8>,
-) {
-    let mut route = build_route(entry, route_host, context);
+/// The inputs for encoding a route, other than the route.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HostContext<'a> {
+    /// Value of the tags header.
+    pub(super) tags: &'a str,
+    /// Retry policy of the virtual host. A route carries its own policy only if it differs.
+    pub(super) retry: Option<&'a RetryPolicy>,
+}
+
+/// Encodes a route and appends it to an encoded virtual host. Some routes need two Envoy routes,
+/// which then have the same name.
+pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &mut Vec<u8>) {
+    let rule = &route.rule;
+    let mut message = Route {
+        name: route.id.to_string(),
+        request_headers_to_add: header::options(&rule.request.values),
+        request_headers_to_remove: rule.request.remove.clone(),
+        response_headers_to_add: header::options(&rule.response.values),
+        response_headers_to_remove: rule.response.remove.clone(),
+        ..Route::default()
+    };
     let mut filters = Vec::new();
-    if let RuleAction::Forward(forward) = &entry.rule.action {
-        let policies = context.route_policies(entry, forward, route_host);
-        let retries = policies.retries.as_ref();
-        if retries.is_none_or(|retries| !retries.by_method) {
-            route.request_headers_to_add.push(retry::override_header());
+    match &rule.action {
+        Action::Forward(forward) => {
+            let traffic = &forward.traffic;
+            message.action = Some(EnvoyAction::Route(action::forward(forward, context)));
+            tags::strip_for_external(context.tags, &forward.backends, &mut message);
+            if traffic
+                .retry
+                .as_ref()
+                .is_none_or(|retry| !retry.safe_methods)
+            {
+                message
+                    .request_headers_to_add
+                    .push(retry::override_header());
+            }
+            let limit = traffic.rate_limit.as_ref();
+            message.metadata = limit.map(|limit| rate_limit_metadata(&limit.source.resource.name));
+            filters = encode_filter_configs(traffic);
         }
-        let configs = policies.filters.iter();
-        let configs = configs.map(|(name, any)| (*name, any.encode_to_vec()));
-        filters = wire::encode_map(TYPED_PER_FILTER_CONFIG, configs);
-        route.metadata = policies.rate_limit_name.as_deref().map(rate_limit_metadata);
+        Action::Redirect(spec) => {
+            message
+                .response_headers_to_add
+                .splice(..0, redirect::location_header(spec));
+            message.action = Some(EnvoyAction::Redirect(redirect::action(spec)));
+        }
     }
-    for (path, rewrite) in route_match::paths(entry) {
-        route.r#match = Some(route_match::route_match(entry, path));
-        match &mut route.action {
+    for (path, rewrite) in route_match::paths(route) {
+        message.r#match = Some(route_match::route_match(&route.matcher, path));
+        match &mut message.action {
             Some(EnvoyAction::Route(action)) => action::set_path_rewrite(rewrite.as_ref(), action),
             Some(EnvoyAction::Redirect(action)) => {
                 redirect::set_path_rewrite(rewrite.as_ref(), action)
             }
             _ => {}
         }
-        let mut route = route.encode_to_vec();
-        route.extend_from_slice(&filters);
-        wire::append(virtual_host, ROUTES, &route);
+        let mut encoded = message.encode_to_vec();
+        encoded.extend_from_slice(&filters);
+        wire::append(virtual_host, ROUTES, &encoded);
     }
+}
+
+/// Encodes the per-route configuration of the HTTP filters, as `Route.typed_per_filter_config`.
+fn encode_filter_configs(traffic: &ir::TrafficPolicy) -> Vec<u8> {
+    let fault = traffic.fault.as_ref().map(fault_injection::config);
+    let limit = traffic.rate_limit.as_ref().map(rate_limit::config);
+    // Sorted by filter name.
+    let configs = [
+        fault.map(|config| (fault_injection::FILTER, wire::any(&config))),
+        limit.map(|config| (rate_limit::FILTER, wire::any(&config))),
+    ];
+    let configs = configs.into_iter().flatten();
+    wire::encode_map(
+        TYPED_PER_FILTER_CONFIG,
+        configs.map(|(name, any)| (name, any.encode_to_vec())),
+    )
 }
 
 /// Returns route metadata with the name of the RateLimit policy, for the `ecds` module and for
@@ -140,86 +168,26 @@ fn rate_limit_metadata(policy: &str) -> Metadata {
     }
 }
 
-/// Appends the 404 route of a virtual host that has no routes.
-pub(crate) fn write_no_routes(virtual_host: &mut Vec<u8>) {
-    let page = DataSource {
-        specifier: Some(Specifier::InlineString(NO_ROUTES_BODY.to_owned())),
-        ..DataSource::default()
+/// Builds the catch-all route of a virtual host that has no routes.
+fn fallback_route(fallback: Fallback) -> Route {
+    let (name, status, body) = match fallback {
+        Fallback::NotFound => ("no-routes", 404, Some(NO_ROUTES_BODY)),
+        Fallback::Misdirected => ("misdirected", 421, None),
     };
-    write_direct_response(404, Some(page), virtual_host);
-}
-
-/// Encodes a virtual host that responds with 421 because its hostname belongs to another listener
-/// on the port.
-pub(crate) fn encode_misdirected_host(hostname: &str) -> Vec<u8> {
-    let mut host = encode_host_head(hostname, false, None);
-    write_direct_response(MISDIRECTED, None, &mut host);
-    host
-}
-
-/// Appends a catch-all route with a direct response.
-fn write_direct_response(status: u32, body: Option<DataSource>, virtual_host: &mut Vec<u8>) {
-    let route = Route {
+    Route {
+        name: name.to_owned(),
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
             ..RouteMatch::default()
         }),
         action: Some(EnvoyAction::DirectResponse(DirectResponseAction {
             status,
-            body,
+            body: body.map(|text| DataSource {
+                specifier: Some(Specifier::InlineString(text.to_owned())),
+                ..DataSource::default()
+            }),
             ..DirectResponseAction::default()
         })),
         ..Route::default()
-    };
-    wire::append(virtual_host, ROUTES, &route.encode_to_vec());
-}
-
-/// Builds the route of an entry, without its match and path rewrite.
-fn build_route<'a>(
-    entry: &RouteEntry<'a>,
-    route_host: RouteHost<'_>,
-    context: &mut RouteContext<'a>,
-) -> Route {
-    let mut route = Route {
-        request_headers_to_add: header_options(&entry.rule.request),
-        request_headers_to_remove: entry.rule.request.remove.clone(),
-        response_headers_to_add: header_options(&entry.rule.response),
-        response_headers_to_remove: entry.rule.response.remove.clone(),
-        ..Route::default()
-    };
-    match &entry.rule.action {
-        RuleAction::Forward(forward) => {
-            let forwarded = context.forward(entry, forward, route_host);
-            context.strip_tags_header(&forwarded, &mut route);
-            route.action = Some(EnvoyAction::Route(forwarded.action));
-        }
-        RuleAction::Redirect(spec) => {
-            let location =
-                redirect::RedirectTarget::new(spec.spec, route_host.secure).location_header();
-            route.response_headers_to_add.splice(..0, location);
-            let action = redirect::action(spec, route_host.secure);
-            route.action = Some(EnvoyAction::Redirect(action));
-        }
-    }
-    route
-}
-
-fn header_options(mutations: &HeaderMutations) -> Vec<HeaderValueOption> {
-    let values = mutations
-        .values()
-        .map(|edit| header(&edit.name, &edit.value, edit.action));
-    values.collect()
-}
-
-/// Builds a header to set or add.
-pub(crate) fn header(key: &str, value: &str, action: HeaderAppendAction) -> HeaderValueOption {
-    HeaderValueOption {
-        header: Some(HeaderValue {
-            key: key.to_owned(),
-            value: value.to_owned(),
-            ..HeaderValue::default()
-        }),
-        append_action: action as i32,
-        ..HeaderValueOption::default()
     }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
+use torii_ir::Listener;
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 
@@ -19,14 +20,20 @@ const NAME: &str = "gateway.listeners";
 /// Field number of `Runtime.layer`.
 const LAYER: u32 = 2;
 
-/// Builds the runtime layer from connection limits by listener name.
-pub(crate) fn render(limits: &[(String, u32)]) -> XdsResource {
-    let limits: BTreeMap<String, u32> = limits
+/// Builds the runtime layer from the connection limits of the listeners.
+pub(super) fn render(listeners: &[Listener]) -> XdsResource {
+    let limits: BTreeMap<String, u32> = listeners
         .iter()
-        .map(|(listener, limit)| {
-            let key = format!("envoy.resource_limits.listener.{listener}.connection_limit");
-            (key, *limit)
-        })
+        .filter_map(
+            |Listener {
+                 name,
+                 connection_limit,
+                 ..
+             }| {
+                let key = format!("envoy.resource_limits.listener.{name}.connection_limit");
+                Some((key, (*connection_limit)?))
+            },
+        )
         .collect();
     let layer = limits
         .iter()

@@ -7,34 +7,72 @@
 
 use std::fmt::Write as _;
 
+use torii_ir::header::TAGS;
+use torii_ir::{Backend, Mirror, format};
+use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
+use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use torii_proto::envoy::config::core::v3::HeaderValueOption;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
-use torii_resource::tags::Tags;
-
-use crate::gateway::route;
-use crate::upstream::format;
-
-/// Name of the header.
-pub(crate) const HEADER: &str = "x-kuma-tags";
+use torii_proto::envoy::config::route::v3::Route;
 
 /// Returns the header with the gateway's tags.
-pub(crate) fn header(tags: &Tags) -> HeaderValueOption {
-    header_with_value(&format::escape_literal(&serialize(tags)))
+pub(super) fn header(tags: &str) -> HeaderValueOption {
+    header_with_value(&format::escape_literal(tags))
+}
+
+/// Removes the header from the requests of `route` that leave the mesh.
+pub(super) fn strip_for_external(tags: &str, backends: &[Backend], route: &mut Route) {
+    let targets = backends.iter().map(|backend| &backend.target);
+    let external: Vec<&str> = targets
+        .filter(|target| target.is_external())
+        .map(|target| target.cluster())
+        .collect();
+    if external.is_empty() {
+        return;
+    }
+    route.request_headers_to_remove.push(TAGS.to_owned());
+    if external.len() < backends.len() {
+        route
+            .request_headers_to_add
+            .insert(0, conditional_header(tags, &external));
+    }
+}
+
+/// Returns the change to the header of a mirrored request, which inherits the headers of the
+/// original.
+///
+/// An external mirror must not receive the header. A mirror inside the mesh must receive it, even
+/// if the original request goes to one of `backends` outside the mesh.
+pub(super) fn mirror_mutation(
+    tags: &str,
+    mirror: &Mirror,
+    backends: &[Backend],
+) -> Option<HeaderMutation> {
+    let action = if mirror.target.is_external() {
+        Action::Remove(TAGS.to_owned())
+    } else if backends.iter().any(|backend| backend.target.is_external()) {
+        Action::Append(header(tags))
+    } else {
+        return None;
+    };
+    Some(HeaderMutation {
+        action: Some(action),
+    })
 }
 
 /// Returns the header for a rule that has both mesh backends and `external` clusters. A CEL
 /// expression yields an empty value for the external clusters, which makes Envoy omit the header.
-pub(crate) fn conditional_header(tags: &Tags, external: &[&str]) -> HeaderValueOption {
+fn conditional_header(tags: &str, external: &[&str]) -> HeaderValueOption {
     let external: Vec<String> = external.iter().map(|cluster| quote(cluster)).collect();
     let external = external.join(", ");
-    let tags = quote(&serialize(tags));
+    let tags = quote(tags);
     header_with_value(&format!(
         "%CEL(xds.cluster_name in [{external}] ? '' : {tags})%"
     ))
 }
 
 fn header_with_value(value: &str) -> HeaderValueOption {
-    route::header(HEADER, value, HeaderAppendAction::OverwriteIfExistsOrAdd)
+    crate::header::option(TAGS, value, HeaderAppendAction::OverwriteIfExistsOrAdd)
 }
 
 /// Quotes a CEL string literal for use inside an Envoy format string. Characters that could
@@ -50,15 +88,6 @@ fn quote(text: &str) -> String {
         }
     }
     quoted + "'"
-}
-
-/// Serializes tags in the format that sidecars parse: `&key=value&` for each tag, sorted by key.
-fn serialize(tags: &Tags) -> String {
-    let mut text = String::new();
-    for (key, value) in tags {
-        let _ = write!(text, "&{key}={value}&");
-    }
-    text
 }
 
 #[cfg(test)]

@@ -57,13 +57,13 @@ use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherList, Matcher
 use torii_proto::envoy::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
 use torii_proto::envoy::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_proto::envoy::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMatcher};
+use torii_ir::format;
 
-use crate::gateway::route;
+use crate::header;
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::scoped_routes::{
     ANY_HOST, FALLBACK_FILTER, LOWERCASE_FILTER, SCOPE_KEY_HEADER, scope_key, should_split,
 };
-use crate::upstream::format;
 use crate::{ecds, wire};
 
 /// Returns the listener with SRDS in place of each split route configuration.
@@ -115,7 +115,7 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str, ipv6: boo
         format::escape_value(&scope_key(table, ""))
     );
     let set_key = HeaderMutation {
-        action: Some(MutationAction::Append(route::header(
+        action: Some(MutationAction::Append(header::option(
             SCOPE_KEY_HEADER,
             &key_template,
             HeaderAppendAction::OverwriteIfExistsOrAdd,

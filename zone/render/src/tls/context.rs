@@ -4,12 +4,11 @@
 //! Mesh listeners never negotiate ALPN. If they negotiated `kuma`, Envoy would rely on it and stop
 //! detecting the HTTP/2 preface.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use prost::{Message, Name};
 
+use torii_ir::{self as ir, SecretName};
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::transport_socket::ConfigType;
@@ -20,17 +19,13 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::subject_alt_name
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::tls_parameters::TlsProtocol;
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::{
     CertificateValidationContext, CommonTlsContext, DownstreamTlsContext, SdsSecretConfig,
-    SubjectAltNameMatcher, TlsCertificate, TlsParameters, UpstreamTlsContext,
+    SubjectAltNameMatcher, TlsParameters, UpstreamTlsContext,
 };
 use torii_proto::envoy::google::protobuf::BoolValue;
-use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use torii_resource::tags::Tags;
 
-use crate::tls::certificate::{CaBundle, ServerCertificate};
-use crate::tls::secret::{self, SecretName};
-use crate::tls::sni::{MAX_SNI_BYTES, sni};
+use crate::tls::secret;
 use crate::wire;
 
 /// ALPN protocol that mesh clients offer. Servers use it to tell mesh mTLS from other TLS.
@@ -40,9 +35,6 @@ pub const MESH_ALPN: &str = "kuma";
 /// the first bytes. Envoy has no default limit, and a TCP proxy holds an upstream connection during
 /// the handshake.
 pub(crate) const HANDSHAKE_TIMEOUT_MILLIS: u32 = 15_000;
-
-/// Service name in the identity of a zone egress.
-const ZONE_EGRESS: &str = "zone-egress";
 
 /// A transport socket and the SDS secrets that it references, which become dependencies of the
 /// resource that contains it.
@@ -56,13 +48,7 @@ pub struct TlsSocket {
 
 /// Builds the socket that terminates TLS at a gateway, without client authentication
 /// (gateway-xds §2.4, §5.3). If `http` is true, it negotiates HTTP/2 or HTTP/1.1 with ALPN.
-///
-/// # Errors
-/// Returns an error if `certificates` is empty, because Envoy would reject the listener.
-pub fn downstream(certificates: &[SecretName], http: bool) -> Result<TlsSocket, String> {
-    if certificates.is_empty() {
-        return Err("no usable certificate: configure a valid one".to_owned());
-    }
+pub fn downstream(certificates: &[SecretName], http: bool) -> TlsSocket {
     let protocols: &[&str] = if http { &["h2", "http/1.1"] } else { &[] };
     let mut configs: Vec<SdsSecretConfig> = Vec::new();
     for name in certificates {
@@ -83,7 +69,7 @@ pub fn downstream(certificates: &[SecretName], http: bool) -> Result<TlsSocket, 
         require_client_certificate: Some(BoolValue { value: false }),
         ..DownstreamTlsContext::default()
     };
-    Ok(socket(&context, certificates.iter().cloned()))
+    socket(&context, certificates.iter().cloned())
 }
 
 /// Builds the socket of a cross-mesh gateway listener, which accepts an identity from any mesh
@@ -113,29 +99,21 @@ fn mesh_server_socket(mesh: &str, ca: SecretName, peers: Vec<SubjectAltNameMatch
     socket(&context, [identity, ca])
 }
 
-/// Builds the mTLS socket for connections to a service in `mesh`, directly or through the zone
-/// egress (gateway-xds §4.6). The proxy presents its identity from `own_mesh`, which can be a
-/// different mesh (mesh-traffic §5.5).
-///
-/// # Errors
-/// Returns an error if the service and tags yield an SNI that is too long for Envoy.
-pub fn upstream_mesh(
-    (own_mesh, mesh): (&str, &str),
-    service: &str,
-    destination: &Tags,
-    through_egress: bool,
-) -> Result<TlsSocket, String> {
-    let peer = if through_egress { ZONE_EGRESS } else { service };
-    let peer = MatchPattern::Exact(format!("spiffe://{mesh}/{peer}"));
-    let (identity, ca) = (SecretName::identity(own_mesh), SecretName::ca(mesh));
+/// Builds the mTLS socket for connections to another proxy (gateway-xds §4.6).
+pub fn upstream_mesh(tls: &ir::MeshTls) -> TlsSocket {
+    let peer = MatchPattern::Exact(tls.peer_id.clone());
+    let (identity, ca) = (
+        SecretName::identity(&tls.own_mesh),
+        SecretName::ca(&tls.peer_mesh),
+    );
     let mut common = mesh_context(&identity, &ca, vec![san_matcher(SanType::Uri, peer)]);
     common.alpn_protocols = vec![MESH_ALPN.to_owned()];
     let context = UpstreamTlsContext {
         common_tls_context: Some(common),
-        sni: sni(service, destination, mesh)?,
+        sni: tls.sni.clone(),
         ..UpstreamTlsContext::default()
     };
-    Ok(socket(&context, [identity, ca]))
+    socket(&context, [identity, ca])
 }
 
 /// Builds the socket of a tunnel acceptor, which accepts only the peer with this public key.
@@ -200,125 +178,37 @@ fn mesh_context(
     }
 }
 
-/// The `networking.tls` settings of an ExternalService, with data sources resolved.
-#[derive(Clone, Copy, Default)]
-pub struct ExternalTls<'a> {
-    /// The upstream host, as a DNS name or an IP address.
-    pub host: &'a str,
-    /// The `serverName` field.
-    pub server_name: Option<&'a str>,
-    /// The `allowRenegotiation` field.
-    pub allow_renegotiation: bool,
-    /// The `caCert` field. If `None`, the server is not verified.
-    pub ca: Option<Pem<'a>>,
-    /// The `clientCert` and `clientKey` fields, which are only used together.
-    pub client: Option<(Pem<'a>, Pem<'a>)>,
-    /// The `skipHostnameVerification` field. If true, the CA is verified but the hostname is not.
-    pub skip_hostname_verification: bool,
-}
-
-/// The PEM data of a TLS field.
-#[derive(Clone, Copy)]
-pub enum Pem<'a> {
-    /// The resolved data.
-    Data(&'a [u8]),
-    /// A secret that is not available in offline rendering and is replaced by a placeholder.
-    Unavailable,
-}
-
-impl std::fmt::Debug for Pem<'_> {
-    /// Omits the data, which can be a private key.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Data(_) => "Data",
-            Self::Unavailable => "Unavailable",
-        })
-    }
-}
-
-impl std::fmt::Debug for ExternalTls<'_> {
-    /// Omits the client key.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ExternalTls")
-            .field("host", &self.host)
-            .field("server_name", &self.server_name)
-            .finish_non_exhaustive()
-    }
-}
-
 /// Builds the socket for direct TLS to an external service (gateway-xds §4.7). All certificates are
 /// inline, because none belongs to the mesh.
-///
-/// # Errors
-/// Returns the field under `networking.tls` and the reason if Envoy would reject it. Only that
-/// cluster is affected.
-pub fn upstream_external(tls: &ExternalTls<'_>) -> Result<TransportSocket, (&'static str, String)> {
-    let dns_host = Some(tls.host).filter(|host| host.parse::<IpAddr>().is_err());
-    let server = tls.server_name.filter(|name| !name.is_empty()).or(dns_host);
-    let name = server.unwrap_or_default();
-    if name.len() > MAX_SNI_BYTES {
-        let reason = format!(
-            "the server name (SNI) is {} bytes long, but Envoy allows at most {}",
-            name.len(),
-            MAX_SNI_BYTES
-        );
-        return Err(("serverName", reason));
-    }
-    let validation = validation_context(tls, server.unwrap_or(tls.host))?;
-    let client = match tls.client {
-        None => None,
-        Some((Pem::Data(certificate), Pem::Data(key))) => {
-            Some(ServerCertificate::parse_client(certificate, key)?)
-        }
-        Some(_) => Some(ServerCertificate::placeholder("of the client")),
-    };
+pub fn upstream_external(tls: &ir::OriginateTls) -> TransportSocket {
+    let validation = tls.validation.as_ref().map(validation_context);
     let common = CommonTlsContext {
-        tls_certificates: client.iter().map(inline_certificate).collect(),
+        tls_certificates: tls
+            .client_certificate
+            .iter()
+            .map(secret::inline_certificate)
+            .collect(),
         validation_context_type: validation.map(ValidationContextType::ValidationContext),
         ..CommonTlsContext::default()
     };
     let context = UpstreamTlsContext {
         common_tls_context: Some(common).filter(|common| *common != CommonTlsContext::default()),
-        sni: name.to_owned(),
+        sni: tls.sni.clone(),
         allow_renegotiation: tls.allow_renegotiation,
         ..UpstreamTlsContext::default()
     };
-    Ok(socket(&context, []).socket)
+    socket(&context, []).socket
 }
 
-/// Builds a validation context that requires a certificate for `name` from the configured CA.
-/// Returns `None` if there is no CA, in which case nothing is verified.
-fn validation_context(
-    tls: &ExternalTls<'_>,
-    name: &str,
-) -> Result<Option<CertificateValidationContext>, (&'static str, String)> {
-    let ca = match tls.ca {
-        None => return Ok(None),
-        Some(Pem::Data(ca)) => CaBundle::parse(ca).map_err(|reason| ("caCert", reason))?,
-        Some(Pem::Unavailable) => CaBundle::placeholder(),
-    };
-    let types: &[SanType] = if tls.skip_hostname_verification {
-        &[]
-    } else {
-        &[SanType::Dns, SanType::IpAddress]
-    };
-    let names = types
-        .iter()
-        .map(|san_type| san_matcher(*san_type, MatchPattern::Exact(name.to_owned())));
-    Ok(Some(CertificateValidationContext {
-        trusted_ca: secret::data_source(Specifier::InlineString(ca.as_str().to_owned())),
+fn validation_context(validation: &ir::ServerValidation) -> CertificateValidationContext {
+    let names = validation.subject_name.iter().flat_map(|name| {
+        [SanType::Dns, SanType::IpAddress]
+            .map(|san_type| san_matcher(san_type, MatchPattern::Exact(name.clone())))
+    });
+    CertificateValidationContext {
+        trusted_ca: secret::data_source(Specifier::InlineString(validation.ca.clone())),
         match_typed_subject_alt_names: names.collect(),
         ..CertificateValidationContext::default()
-    }))
-}
-
-fn inline_certificate(certificate: &ServerCertificate) -> TlsCertificate {
-    TlsCertificate {
-        certificate_chain: secret::data_source(Specifier::InlineString(certificate.chain.clone())),
-        private_key: secret::data_source(Specifier::InlineString(
-            certificate.key.expose().to_owned(),
-        )),
-        ..TlsCertificate::default()
     }
 }
 
@@ -326,17 +216,13 @@ fn inline_certificate(certificate: &ServerCertificate) -> TlsCertificate {
 /// is appended.
 pub const SOCKET_MATCHES_FIELD: u32 = 43;
 
-/// Encodes a `Cluster.TransportSocketMatch` that uses `socket` for the endpoints whose metadata has
-/// these tags (gateway-xds §4.7). It is encoded by hand because the tag map needs a deterministic
+/// Encodes a `Cluster.TransportSocketMatch` that uses `socket` for the endpoints with this encoded
+/// metadata (gateway-xds §4.7). It is encoded by hand because the metadata needs a deterministic
 /// order (see `wire`).
-pub fn socket_match(host: &str, tags: &Tags, socket: &TransportSocket) -> Vec<u8> {
-    let tags: BTreeMap<&str, Kind> = tags
-        .iter()
-        .map(|(key, value)| (key.as_str(), Kind::StringValue(value.clone())))
-        .collect();
+pub fn socket_match(host: &str, metadata: &[u8], socket: &TransportSocket) -> Vec<u8> {
     let mut body = Vec::new();
     wire::append(&mut body, 1, host.as_bytes());
-    wire::append(&mut body, 2, &wire::encode_struct(&tags));
+    wire::append(&mut body, 2, metadata);
     wire::append(&mut body, 3, &socket.encode_to_vec());
     body
 }

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use torii_api_types::explain::{GatewayRequest, RequestOutcome, ResponseSource};
+use torii_explain::explain;
 use torii_mesh::GatewayView;
 use torii_render::{
-    EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer, ScopedRouteTables,
-    XdsSnapshot, explain,
+    EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer, ScopedRouteTables, XdsSnapshot,
 };
 
 use crate::client::Client;

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
+use torii_explain::explain;
 use torii_mesh::{Index, ProxyId};
-use torii_render::{explain, render_gateway};
+use torii_render::render_gateway;
 
 use crate::client::Client;
 use crate::envoy::Envoy;

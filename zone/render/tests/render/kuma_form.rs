@@ -22,6 +22,8 @@ pub(crate) fn to_kuma_form(route_config: &mut Value) {
             let route = route.as_object_mut().unwrap();
             // The metadata only names the rate limit policy.
             route.remove("metadata");
+            // Kuma does not name its routes.
+            route.remove("name").unwrap();
             let is_external = take_tags_removal(route);
             if let Some(action) = route.get_mut("route") {
                 let action = action.as_object_mut().unwrap();

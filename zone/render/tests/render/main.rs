@@ -18,6 +18,7 @@ mod hostnames;
 mod incremental;
 mod ingress;
 mod invalid_routes;
+mod ir;
 mod kuma_form;
 mod loop_guard;
 mod policies;

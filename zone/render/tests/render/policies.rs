@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use torii_ir::Diagnostic;
 use torii_mesh::{Index, ProxyId};
-use torii_render::{
-    DataplaneFeatures, Rendered, XdsResourceError, XdsSnapshot, render_gateway, render_sidecar,
-};
+use torii_render::{DataplaneFeatures, Rendered, XdsSnapshot, render_gateway, render_sidecar};
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::registry::KINDS;
 use torii_resource::{Resource, ResourceKey, Stamp, defaults};
@@ -122,7 +121,7 @@ fn rendered(index: &Index, name: &str) -> Option<Rendered> {
 /// Returns whether an error or note refers to the resource.
 fn mentions(rendered: &Rendered, key: &ResourceKey) -> bool {
     let mut problems = rendered.errors.iter().chain(&rendered.notes);
-    problems.any(|problem: &XdsResourceError| problem.resource == *key)
+    problems.any(|problem: &Diagnostic| problem.resource == *key)
 }
 
 /// Returns the proxies whose configuration a policy changes, or that report why it does not.

@@ -15,6 +15,7 @@ use torii_mesh::{AffectedProxies, Index, ProxyId};
 use torii_render::{Rendered, Renderer, TypeUrl, XdsResource, render_gateway};
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
+use torii_translate::Translator;
 
 use crate::support::changes;
 
@@ -264,13 +265,14 @@ proptest! {
     }
 
     #[test]
-    fn cached_render_matches_uncached_render(
+    fn cached_translation_and_render_match_uncached_ones(
         steps in prop::collection::vec((step(), prop::bool::weighted(0.7)), 1..24),
     ) {
         let mut index = initial_index();
         let mut renderers: BTreeMap<ProxyId, Renderer> = BTreeMap::new();
         // A renderer is not tied to one proxy, so use this one for all of them in turn.
         let mut shared = Renderer::default();
+        let mut translators: BTreeMap<ProxyId, Translator> = BTreeMap::new();
         for ((document, revision, delete), render) in steps {
             let resource = resource(&document, revision);
             let change = (!delete).then(|| resource.clone());
@@ -280,6 +282,10 @@ proptest! {
             }
             for id in index.proxies() {
                 let view = index.view(id).unwrap();
+                let cached = translators.entry(id.clone()).or_default().translate(&view.group);
+                let uncached = Translator::default().translate(&view.group);
+                prop_assert_eq!(cached.gateway, uncached.gateway);
+                prop_assert_eq!(cached.proxies, uncached.proxies);
                 let expected = render_gateway(&view);
                 let dedicated = renderers.entry(id.clone()).or_default();
                 for renderer in [dedicated, &mut shared] {

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
+use torii_explain::explain;
 use torii_mesh::{Index, ProxyId};
 use torii_proto::torii::status::v1::Severity;
-use torii_render::last_known_good::is_needed;
-use torii_render::{Rendered, Renderer, TypeUrl, XdsSnapshot, explain, render_gateway};
+use torii_render::{Rendered, Renderer, TypeUrl, XdsSnapshot, render_gateway};
 use torii_resource::{Resource, ResourceKey};
+use torii_translate::last_known_good::is_needed;
 
 use crate::support::{changes, parse_resources};
 

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use torii_mesh::{Index, ProxyId};
+use torii_ir::Diagnostic;
+use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_proto::descriptor;
-use torii_render::{Rendered, TypeUrl, XdsResourceError, XdsSnapshot, render_gateway};
+use torii_render::{Rendered, TypeUrl, XdsSnapshot, render_gateway};
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 
@@ -61,13 +62,18 @@ pub(crate) fn changes(
 
 /// Renders the configuration of a gateway in mesh `default`.
 pub(crate) fn render_gateway_proxy(resources: &[Arc<Resource>], proxy: &str) -> Rendered {
+    render_gateway(&gateway_view(resources, proxy))
+}
+
+/// Returns the view of a gateway in mesh `default`.
+pub(crate) fn gateway_view(resources: &[Arc<Resource>], proxy: &str) -> GatewayView {
     let mut index = Index::new("").with_placeholders();
     index.apply(changes(resources));
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: proxy.to_owned(),
     };
-    render_gateway(&index.view(&id).unwrap())
+    index.view(&id).unwrap()
 }
 
 /// Returns the resources of one type as JSON, by name.
@@ -80,7 +86,7 @@ pub(crate) fn resources_as_json(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Ma
 }
 
 /// Formats each error or note as one line.
-pub(crate) fn problem_lines(errors: &[XdsResourceError]) -> Vec<String> {
+pub(crate) fn problem_lines(errors: &[Diagnostic]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 

@@ -5,17 +5,20 @@ use std::path::PathBuf;
 use prost::Message as _;
 use serde_json::{Value, json};
 
+use torii_ir::{self as ir, ResourceRef, SecretContent, SecretName, SecretString};
 use torii_proto::descriptor;
 use torii_proto::envoy::config::core::v3::TransportSocket;
-use torii_render::tls::{
-    CaBundle, CertificateSource, ExternalTls, KeyType, Pem, SecretName, SecretString,
-    ServerCertificate, context, secret,
-};
+use torii_render::tls::{context, secret};
 use torii_render::{TypeUrl, XdsResource};
 use torii_resource::kinds;
-use torii_resource::tags::Tags;
+use torii_translate::tls::{CertificateSource, KeyType, ServerCertificate, secret_name};
 
 use crate::support::{envoy, parse_resources, validation_error};
+
+fn server_secret(name: &SecretName, certificate: &ServerCertificate) -> XdsResource {
+    let certificate = ir::Certificate::from(certificate.clone());
+    secret::render(name, &SecretContent::Certificate(certificate.into()))
+}
 
 #[test]
 #[ignore = "needs Kuma recordings"]
@@ -36,7 +39,7 @@ fn server_secret_matches_kuma_golden_file() {
     let certificate = ServerCertificate::parse(&data).unwrap();
     assert_eq!(certificate.key_type, KeyType::Rsa);
     let source = CertificateSource::Secret("echo-example-com-server-cert");
-    let resource = secret::server(&SecretName::server(&source, &certificate), &certificate);
+    let resource = server_secret(&secret_name(&source, &certificate), &certificate);
 
     let expected = std::fs::read_to_string(dir.join("expected.yaml")).unwrap();
     let expected: Value = serde_saphyr::from_str(&expected).unwrap();
@@ -118,14 +121,12 @@ fn envoy_accepts_every_valid_certificate() {
     ] {
         let pem = [read_fixture(certificate), read_fixture(key)].concat();
         let parsed = ServerCertificate::parse(&pem).unwrap();
-        let name = SecretName::server(
+        let name = secret_name(
             &CertificateSource::Secret(&format!("{certificate}-{key}")),
             &parsed,
         );
-        secrets.push(secret_json(&secret::server(&name, &parsed)));
-        sockets.push(socket_json(
-            &context::downstream(&[name], true).unwrap().socket,
-        ));
+        secrets.push(secret_json(&server_secret(&name, &parsed)));
+        sockets.push(socket_json(&context::downstream(&[name], true).socket));
     }
     assert_eq!(
         validation_error(&envoy, bootstrap(&secrets, &sockets, &[])),
@@ -183,62 +184,56 @@ fn envoy_accepts_every_tls_context() {
         read_fixture("prime256v1.crt"),
         read_fixture("prime256v1.key"),
     );
-    let bundle = CaBundle::parse(&ca).unwrap();
-    let pair = [certificate.clone(), key.clone()].concat();
+    let ca = String::from_utf8(ca).unwrap();
+    let pair = [certificate, key].concat();
     let server = ServerCertificate::parse(&pair).unwrap();
-    let name = SecretName::server(&CertificateSource::Inline(&["*.example.com"]), &server);
+    let name = secret_name(&CertificateSource::Inline(&["*.example.com"]), &server);
     let secrets = [
-        secret::server(&name, &server),
+        server_secret(&name, &server),
         secret::identity(
             "m",
             &read_fixture_text("prime256v1.crt"),
             &SecretString::new(read_fixture_text("prime256v1.key")),
         ),
-        secret::ca("m", &bundle),
-        secret::ca_of_all_meshes([&bundle], &bundle),
+        secret::trust_bundle(&SecretName::ca("m"), &ca),
+        secret::trust_bundle(&SecretName::ca_of_all_meshes(), &format!("{ca}\n{ca}")),
     ];
     let listeners = [
-        context::downstream(std::slice::from_ref(&name), true).unwrap(),
-        context::downstream(&[name], false).unwrap(),
+        context::downstream(std::slice::from_ref(&name), true),
+        context::downstream(&[name], false),
         context::cross_mesh("m"),
         context::downstream_mesh("m"),
     ];
-    let tags = Tags::from([("version".to_owned(), "*".to_owned())]);
-    let plain = ExternalTls {
-        host: "httpbin.com",
-        ..ExternalTls::default()
+    let mesh = |service: &str| ir::MeshTls {
+        source: ResourceRef::of::<kinds::Mesh>("", "m").field("mtls"),
+        own_mesh: "m".into(),
+        peer_mesh: "m".into(),
+        peer_id: format!("spiffe://m/{service}"),
+        sni: format!("{service}{{mesh=m}}"),
     };
-    let full = ExternalTls {
-        server_name: Some("other.com"),
+    let plain = ir::OriginateTls {
+        sni: "httpbin.com".to_owned(),
+        allow_renegotiation: false,
+        validation: None,
+        client_certificate: None,
+    };
+    let verified = |sni: &str, subject_name: Option<&str>| ir::OriginateTls {
+        sni: sni.to_owned(),
         allow_renegotiation: true,
-        ca: Some(Pem::Data(&ca)),
-        client: Some((Pem::Data(&certificate), Pem::Data(&key))),
-        ..plain
+        validation: Some(ir::ServerValidation {
+            ca: ca.clone(),
+            subject_name: subject_name.map(str::to_owned),
+        }),
+        client_certificate: Some(server.clone().into()),
     };
     let clusters = [
-        context::upstream_mesh(("m", "m"), "echo", &tags, false)
-            .unwrap()
-            .socket,
-        context::upstream_mesh(("m", "m"), "a".repeat(236).as_str(), &tags, true)
-            .unwrap()
-            .socket,
-        context::upstream_external(&plain).unwrap(),
-        context::upstream_external(&ExternalTls {
-            host: "::1",
-            ..full
-        })
-        .unwrap(),
-        context::upstream_external(&ExternalTls {
-            skip_hostname_verification: true,
-            ..full
-        })
-        .unwrap(),
-        context::upstream_external(&ExternalTls {
-            host: "10.0.0.1",
-            server_name: None,
-            ..full
-        })
-        .unwrap(),
+        context::upstream_mesh(&mesh("echo")).socket,
+        // The longest SNI that translation allows.
+        context::upstream_mesh(&mesh(&"a".repeat(247))).socket,
+        context::upstream_external(&plain),
+        context::upstream_external(&verified("other.com", Some("other.com"))),
+        context::upstream_external(&verified("other.com", None)),
+        context::upstream_external(&verified("", Some("10.0.0.1"))),
     ];
     let bootstrap = bootstrap(
         &secrets.each_ref().map(secret_json),

@@ -1,13 +1,13 @@
+use torii_ir::Diagnostic;
 use torii_mesh::ShadowedGateway;
 use torii_proto::torii::status::v1::Severity;
-use torii_render::XdsResourceError;
 use torii_resource::ResourceKey;
 
 use super::{ConfigErrors, ProblemSources};
 use crate::testing::id;
 
-fn error(xds_resource: &str, severity: Severity) -> XdsResourceError {
-    XdsResourceError {
+fn error(xds_resource: &str, severity: Severity) -> Diagnostic {
+    Diagnostic {
         xds_name: xds_resource.to_owned(),
         resource: ResourceKey::new("MeshGateway", "default", "edge"),
         field: "conf".to_owned(),

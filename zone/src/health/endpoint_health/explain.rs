@@ -3,8 +3,8 @@
 use torii_api_types::explain::{
     BackendTrace, EndpointTrace, Explanation, OutboundExplanation, OutboundOutcome, RequestOutcome,
 };
+use torii_ir::name::service_of_cluster;
 use torii_mesh::ProxyId;
-use torii_render::service_of_cluster;
 
 use super::endpoint::EndpointHealth;
 use super::tracker::EndpointHealthTracker;

@@ -9,11 +9,11 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use torii_ads::ExtraEndpointStats;
+use torii_ir::name::service_of_cluster;
 use torii_mesh::ProxyId;
 use torii_proto::envoy::config::core::v3::address::Address;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::endpoint::v3::{ClusterStats, UpstreamEndpointStats};
-use torii_render::service_of_cluster;
 
 use super::endpoint::{Counts, EndpointHealth, UnhealthyReason};
 

@@ -4,11 +4,13 @@ use prost::Message as _;
 use prost_types::value::Kind;
 use prost_types::{Struct, Value};
 
+use torii_ir::format::PLAIN;
 use torii_proto::descriptor;
+use torii_proto::kuma::mesh::v1alpha1::LoggingBackend;
+use torii_translate::policy::access_log::{self, LogOrigin};
 
 use super::*;
-use crate::policy::envoy_validate;
-use crate::upstream::format::PLAIN;
+use crate::envoy_validate;
 
 const ORIGIN: LogOrigin<'static> = LogOrigin {
     mesh: "default",
@@ -34,6 +36,14 @@ fn backend(r#type: &str, format: &str, conf: &[(&str, &str)]) -> LoggingBackend 
             fields: fields.collect(),
         }),
     }
+}
+
+fn http(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<AccessLog, String> {
+    access_log::http(backend, origin).map(|log| logger(&log))
+}
+
+fn tcp(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<AccessLog, String> {
+    access_log::tcp(backend, origin).map(|log| logger(&log))
 }
 
 /// Returns the path and format of a logger.
@@ -194,14 +204,6 @@ fn invalid_settings_report_their_field() {
     ] {
         let reason = http(&backend(r#type, "", conf), &ORIGIN).unwrap_err();
         assert!(reason.starts_with(field), "{reason}");
-    }
-}
-
-#[test]
-fn plain_operators_are_sorted_and_exclude_those_with_arguments() {
-    assert!(PLAIN.is_sorted());
-    for name in ["REQ", "RESP", "TRAILER", "START_TIME", "FILTER_STATE"] {
-        assert!(!PLAIN.contains(&name));
     }
 }
 

@@ -4,18 +4,22 @@ use serde_json::{Value, json};
 
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_resource::kinds;
+use torii_translate::policy::circuit_breaker::translate;
 
 use super::apply;
-use crate::policy::tests::{json as message, spec};
+use crate::policy::tests::{json as message, policy};
 
 /// Returns the cluster that results from these policy confs, ordered from most to least specific.
 fn applied(confs: &[&str]) -> Value {
-    let specs: Vec<_> = confs
+    let policies: Vec<_> = confs
         .iter()
-        .map(|conf| spec::<kinds::CircuitBreaker>(conf))
+        .map(|conf| policy::<kinds::CircuitBreaker>(conf))
         .collect();
     let mut cluster = Cluster::default();
-    apply(&specs.iter().collect::<Vec<_>>(), &mut cluster);
+    apply(
+        &translate(&policies.iter().collect::<Vec<_>>()),
+        &mut cluster,
+    );
     message(&cluster)
 }
 
@@ -210,11 +214,4 @@ fn invalid_values_are_omitted_or_clamped() {
             "enforcingFailurePercentageLocalOrigin": 100,
         }),
     );
-}
-
-#[test]
-fn out_of_range_factor_is_omitted() {
-    for factor in [-0.001, 4_294_968.0, 1e300, f64::INFINITY, f64::NAN] {
-        assert_eq!(super::thousandths(factor), None, "{factor}");
-    }
 }

@@ -4,12 +4,14 @@ use serde_json::{Value, json};
 
 use torii_proto::kuma::mesh::v1alpha1::FaultInjection;
 use torii_resource::kinds;
+use torii_translate::policy::fault_injection::translate;
 
-use super::{filter, per_route};
-use crate::policy::tests::{any_to_json, json as message, spec};
+use super::{config, filter};
+use crate::policy::tests::{json as message, policy, with_spec};
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
-    per_route(&spec::<kinds::FaultInjection>(conf)).map(|any| any.as_ref().map(any_to_json))
+    let faults = translate(&policy::<kinds::FaultInjection>(conf))?;
+    Ok(faults.map(|faults| message(&config(&faults))))
 }
 
 #[test]
@@ -63,7 +65,7 @@ fn faults_with_zero_probability_are_omitted() {
         Ok(None)
     );
     assert_eq!(rendered("{}"), Ok(None));
-    assert_eq!(per_route(&FaultInjection::default()), Ok(None));
+    assert_eq!(translate(&with_spec(FaultInjection::default())), Ok(None));
 }
 
 #[test]

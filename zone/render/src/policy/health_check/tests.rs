@@ -2,20 +2,22 @@
 
 use serde_json::{Value, json};
 
-use torii_mesh::Protocol;
+use torii_ir::Protocol;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::CommonLbConfig;
 use torii_proto::envoy::config::cluster::v3::cluster::common_lb_config::{
     LocalityConfigSpecifier, LocalityWeightedLbConfig,
 };
 use torii_resource::kinds;
+use torii_translate::policy::health_check::translate;
 
 use super::apply;
-use crate::policy::tests::{json as message, spec};
+use crate::policy::tests::{json as message, policy};
 
 fn applied(yaml: &str, protocol: Protocol) -> Value {
     let mut cluster = Cluster::default();
-    apply(&spec::<kinds::HealthCheck>(yaml), protocol, &mut cluster);
+    let check = translate(&policy::<kinds::HealthCheck>(yaml), None).unwrap();
+    apply(&check, protocol, &mut cluster);
     message(&cluster)
 }
 
@@ -26,7 +28,7 @@ fn conf_with(extra: &str) -> String {
 
 /// Returns the health check rendered from the required fields plus `extra`.
 fn check(extra: &str) -> Value {
-    let applied = applied(&conf_with(extra), Protocol::Http);
+    let applied = applied(&conf_with(extra), Protocol::Http1);
     let checks = applied["healthChecks"].as_array().unwrap();
     assert_eq!(checks.len(), 1);
     checks[0].clone()
@@ -116,11 +118,9 @@ fn http_checks_have_path_headers_and_statuses() {
 #[test]
 fn http_check_uses_cluster_protocol() {
     for (protocol, expected) in [
-        (Protocol::Http, None),
+        (Protocol::Http1, None),
         (Protocol::Tcp, None),
-        (Protocol::Kafka, None),
         (Protocol::Http2, Some("HTTP2")),
-        (Protocol::Grpc, Some("HTTP2")),
     ] {
         let applied = applied(&conf_with("http: {path: /}"), protocol);
         let codec = applied["healthChecks"][0]["httpHealthCheck"].get("codecClientType");
@@ -162,7 +162,7 @@ fn invalid_check_is_omitted_but_other_settings_apply() {
         "{interval: 1s, timeout: 2s, http: {}, healthyPanicThreshold: 10}",
         "{interval: 1s, timeout: 2s, http: {path: \"/a\\x7F\"}, healthyPanicThreshold: 10}",
     ] {
-        assert_eq!(applied(conf, Protocol::Http), panic, "{conf}");
+        assert_eq!(applied(conf, Protocol::Http1), panic, "{conf}");
     }
 }
 
@@ -170,7 +170,7 @@ fn invalid_check_is_omitted_but_other_settings_apply() {
 fn thresholds_are_at_least_one_and_jitters_are_never_negative() {
     let applied = applied(
         "{interval: 1s, timeout: 2s, initialJitter: -1s, intervalJitter: -1s, noTrafficInterval: 0s}",
-        Protocol::Http,
+        Protocol::Http1,
     );
     assert_eq!(
         applied["healthChecks"],
@@ -187,7 +187,7 @@ fn thresholds_are_at_least_one_and_jitters_are_never_negative() {
 #[test]
 fn panic_threshold_defaults_to_one_percent() {
     let lb_config = |extra: &str| {
-        applied(&conf_with(extra), Protocol::Http)
+        applied(&conf_with(extra), Protocol::Http1)
             .get("commonLbConfig")
             .cloned()
     };
@@ -209,10 +209,14 @@ fn panic_threshold_defaults_to_one_percent() {
 #[test]
 fn invalid_panic_threshold_falls_back_to_default() {
     for invalid in [100.5, -1.0, f32::NAN, f32::INFINITY] {
-        let mut spec = spec::<kinds::HealthCheck>("{}");
-        spec.conf.as_mut().unwrap().healthy_panic_threshold = Some(invalid);
+        let mut policy = policy::<kinds::HealthCheck>("{}");
+        policy.spec.conf.as_mut().unwrap().healthy_panic_threshold = Some(invalid);
         let mut cluster = Cluster::default();
-        apply(&spec, Protocol::Http, &mut cluster);
+        apply(
+            &translate(&policy, None).unwrap(),
+            Protocol::Http1,
+            &mut cluster,
+        );
         let panic = &message(&cluster)["commonLbConfig"]["healthyPanicThreshold"];
         assert_eq!(panic["value"], 1.0, "{invalid}");
     }
@@ -229,8 +233,12 @@ fn locality_weighted_cluster_keeps_its_lb_config() {
         }),
         ..Cluster::default()
     };
-    let spec = spec::<kinds::HealthCheck>("{failTrafficOnPanic: true}");
-    apply(&spec, Protocol::Http, &mut cluster);
+    let policy = policy::<kinds::HealthCheck>("{failTrafficOnPanic: true}");
+    apply(
+        &translate(&policy, None).unwrap(),
+        Protocol::Http1,
+        &mut cluster,
+    );
     let lb_config = &message(&cluster)["commonLbConfig"];
     assert_eq!(lb_config["localityWeightedLbConfig"], json!({}));
     assert_eq!(lb_config.get("zoneAwareLbConfig"), None);

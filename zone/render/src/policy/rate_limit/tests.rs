@@ -2,14 +2,17 @@
 
 use serde_json::{Value, json};
 
+use torii_proto::envoy::r#type::v3::StatusCode;
 use torii_proto::kuma::mesh::v1alpha1::RateLimit;
 use torii_resource::kinds;
+use torii_translate::policy::rate_limit::translate;
 
-use super::per_route;
-use crate::policy::tests::{any_to_json, spec};
+use super::config;
+use crate::policy::tests::{json as message, policy, with_spec};
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
-    per_route(&spec::<kinds::RateLimit>(conf)).map(|any| any.as_ref().map(any_to_json))
+    let limit = translate(&policy::<kinds::RateLimit>(conf))?;
+    Ok(limit.map(|limit| message(&config(&limit))))
 }
 
 /// Renders a limit of five requests per ten seconds with this `onRateLimit` section.
@@ -43,7 +46,7 @@ fn limit_is_token_bucket_for_all_requests() {
 #[test]
 fn policy_without_http_section_limits_nothing() {
     assert_eq!(rendered("{}"), Ok(None));
-    assert_eq!(per_route(&RateLimit::default()), Ok(None));
+    assert_eq!(translate(&with_spec(RateLimit::default())), Ok(None));
 }
 
 #[test]
@@ -71,10 +74,30 @@ fn unknown_status_falls_back_to_envoy_default() {
     }
 }
 
+/// The translator has its own list of statuses, because it imports no Envoy message.
+#[test]
+fn accepted_statuses_are_exactly_those_of_envoy() {
+    let mut policy =
+        policy::<kinds::RateLimit>("{http: {requests: 5, interval: 10s, onRateLimit: {}}}");
+    for status in 0..=u16::MAX {
+        let http = policy.spec.conf.as_mut().unwrap().http.as_mut().unwrap();
+        http.on_rate_limit.as_mut().unwrap().status = Some(status.into());
+        // Envoy rejects `Empty`, the enum's zero value.
+        let known =
+            StatusCode::try_from(i32::from(status)).is_ok_and(|code| code != StatusCode::Empty);
+        let limit = translate(&policy).unwrap().unwrap();
+        assert_eq!(limit.status, known.then_some(status), "{status}");
+    }
+}
+
 #[test]
 fn invalid_headers_are_skipped_and_at_most_ten_are_kept() {
     let limit = with_response("{headers: [{key: host, value: a}, {key: ':status', value: a}, {}]}");
     assert_eq!(limit.get("responseHeadersToAdd"), None);
+    let limit = with_response("{headers: [{key: a, value: '1'}, {key: Host, value: x}, {key: e}]}");
+    let headers = limit["responseHeadersToAdd"].as_array().unwrap().iter();
+    let names: Vec<_> = headers.map(|option| &option["header"]["key"]).collect();
+    assert_eq!(names, ["a", "e"]);
     let many = "{key: a, value: b}, ".repeat(11);
     let limit = with_response(&format!("{{headers: [{many}]}}"));
     assert_eq!(limit["responseHeadersToAdd"].as_array().unwrap().len(), 10);

@@ -2,25 +2,26 @@
 
 use serde_json::{Value, json};
 
+use torii_ir::Retry;
 use torii_mesh::Protocol;
 use torii_resource::kinds;
+use torii_translate::policy::retry::{for_route, max_connect_attempts};
 
-use super::{Retries, for_route, max_connect_attempts};
-use crate::policy::tests::{json as message, spec};
+use crate::policy::tests::{json as message, policy};
 
 /// Returns the retries that result from these policy confs, ordered from most to least specific.
-fn retries(confs: &[&str], protocol: Protocol) -> Option<Retries> {
-    let specs: Vec<_> = confs
+fn retries(confs: &[&str], protocol: Protocol) -> Option<Retry> {
+    let policies: Vec<_> = confs
         .iter()
-        .map(|conf| spec::<kinds::Retry>(conf))
+        .map(|conf| policy::<kinds::Retry>(conf))
         .collect();
-    for_route(&specs.iter().collect::<Vec<_>>(), protocol)
+    for_route(&policies.iter().collect::<Vec<_>>(), protocol)
 }
 
 /// Returns the retry policy as JSON, without the host selection fields that every policy has.
 fn route(conf: &str, protocol: Protocol) -> Option<Value> {
     let retries = retries(&[conf], protocol)?;
-    let mut policy = message(&retries.policy);
+    let mut policy = message(&super::policy(&retries));
     let fields = policy.as_object_mut().unwrap();
     let predicates = fields.remove("retryHostPredicate").unwrap();
     assert_eq!(
@@ -77,14 +78,14 @@ fn sent_requests_are_retried_only_for_safe_methods_by_default() {
     });
     assert_eq!(http(&section), expected);
     assert_eq!(grpc(&section), expected);
-    for (conf, by_method) in [
+    for (conf, safe_methods) in [
         ("{numRetries: 5}", true),
         ("{retriableStatusCodes: [418]}", true),
         ("{retriableMethods: [GET]}", false),
         ("{retryOn: [reset]}", false),
     ] {
         let retries = retries(&[&format!("{{http: {conf}}}")], Protocol::Http);
-        assert_eq!(retries.unwrap().by_method, by_method, "{conf}");
+        assert_eq!(retries.unwrap().safe_methods, safe_methods, "{conf}");
     }
 }
 
@@ -97,23 +98,26 @@ fn unset_fields_are_inherited_from_less_specific_policies() {
         "{http: {perTryTimeout: 16s, retryOn: [reset], retriableStatusCodes: [418]}}",
         "{http: {retryOn: [all_5xx], retriableStatusCodes: [419], backOff: {baseInterval: 1s}}}",
     ];
-    let policy = message(&retries(&confs, Protocol::Http).unwrap().policy);
-    assert_eq!(policy["numRetries"], 2);
+    let rendered = message(&super::policy(&retries(&confs, Protocol::Http).unwrap()));
+    assert_eq!(rendered["numRetries"], 2);
     assert_eq!(
-        policy.get("perTryTimeout"),
+        rendered.get("perTryTimeout"),
         None,
         "zero disables the timeout"
     );
-    assert_eq!(policy["retryOn"], "reset,retriable-status-codes");
-    assert_eq!(policy["retriableStatusCodes"], json!([418]));
+    assert_eq!(rendered["retryOn"], "reset,retriable-status-codes");
+    assert_eq!(rendered["retriableStatusCodes"], json!([418]));
     assert_eq!(
-        policy["retriableRequestHeaders"].as_array().unwrap().len(),
+        rendered["retriableRequestHeaders"]
+            .as_array()
+            .unwrap()
+            .len(),
         1
     );
-    assert_eq!(policy["retryBackOff"], json!({ "baseInterval": "1s" }));
-    let specs = confs.map(spec::<kinds::Retry>);
-    let attempts = max_connect_attempts(&specs.iter().collect::<Vec<_>>());
-    assert_eq!(attempts, Some(3));
+    assert_eq!(rendered["retryBackOff"], json!({ "baseInterval": "1s" }));
+    let policies = confs.map(policy::<kinds::Retry>);
+    let attempts = max_connect_attempts(&policies.iter().collect::<Vec<_>>());
+    assert_eq!(attempts.map(|attempts| attempts.value), Some(3));
 }
 
 #[test]
@@ -179,8 +183,9 @@ fn unknown_conditions_are_skipped() {
         http("{retryOn: [77, reset]}"),
         json!({ "retryOn": "reset" })
     );
-    assert_eq!(http("{retryOn: [77]}")["retryOn"], super::RETRY_ON_UNSENT);
-    assert_eq!(grpc("{retryOn: [77]}")["retryOn"], super::RETRY_ON_UNSENT);
+    let unsent = "connect-failure,refused-stream";
+    assert_eq!(http("{retryOn: [77]}")["retryOn"], unsent);
+    assert_eq!(grpc("{retryOn: [77]}")["retryOn"], unsent);
 }
 
 #[test]
@@ -215,7 +220,9 @@ fn invalid_per_try_timeout_is_omitted() {
 
 #[test]
 fn max_connect_attempts_is_at_least_one_or_unset() {
-    let attempts = |conf: &str| max_connect_attempts(&[&spec::<kinds::Retry>(conf)]);
+    let attempts = |conf: &str| {
+        max_connect_attempts(&[&policy::<kinds::Retry>(conf)]).map(|attempts| attempts.value)
+    };
     assert_eq!(attempts("{tcp: {maxConnectAttempts: 5}}"), Some(5));
     assert_eq!(attempts("{tcp: {}}"), None);
     assert_eq!(attempts("{http: {numRetries: 5}}"), None);

@@ -15,10 +15,12 @@ use serde_json::{Value, json};
 
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds;
+use torii_resource::policy::Policy;
+use torii_translate::policy::retry;
 
-use super::{json as message, spec};
-use crate::policy::envoy_validate::envoy;
-use crate::policy::{fault_injection, rate_limit, retry};
+use super::{json as message, policy, with_spec};
+use crate::envoy_validate::envoy;
+use crate::policy::{fault_injection, rate_limit};
 
 const U32_MAX: u32 = u32::MAX;
 
@@ -77,10 +79,10 @@ const FRACTIONS: [f64; 10] = [
 ];
 
 /// Returns one Timeout per boundary duration, with all fields set to it, and an empty Timeout.
-fn timeouts() -> Vec<kuma::Timeout> {
+fn timeouts() -> Vec<Policy<kinds::Timeout>> {
     let with_duration = |time| {
-        let mut spec = spec::<kinds::Timeout>("{http: {}, grpc: {}}");
-        let conf = spec.conf.as_mut().unwrap();
+        let mut policy = policy::<kinds::Timeout>("{http: {}, grpc: {}}");
+        let conf = policy.spec.conf.as_mut().unwrap();
         conf.connect_timeout = Some(time);
         let http = conf.http.as_mut().unwrap();
         http.request_timeout = Some(time);
@@ -90,9 +92,9 @@ fn timeouts() -> Vec<kuma::Timeout> {
         let grpc = conf.grpc.as_mut().unwrap();
         grpc.stream_idle_timeout = Some(time);
         grpc.max_stream_duration = Some(time);
-        spec
+        policy
     };
-    let empty = kuma::Timeout::default();
+    let empty = with_spec(kuma::Timeout::default());
     DURATIONS
         .into_iter()
         .map(with_duration)
@@ -128,7 +130,7 @@ fn bootstrap(log: &Path) -> Value {
         })
     };
     let attempts = |n: u32| {
-        retry::max_connect_attempts(&[&spec::<kinds::Retry>(&format!(
+        retry::max_connect_attempts(&[&policy::<kinds::Retry>(&format!(
             "{{tcp: {{maxConnectAttempts: {n}}}}}"
         ))])
     };
@@ -139,7 +141,7 @@ fn bootstrap(log: &Path) -> Value {
             "cluster": "cluster-0",
         });
         if let Some(attempts) = attempts(n) {
-            proxy["maxConnectAttempts"] = json!(attempts);
+            proxy["maxConnectAttempts"] = json!(attempts.value);
         }
         chain("envoy.filters.network.tcp_proxy", proxy)
     });

@@ -5,9 +5,11 @@ use prost_types::{Struct, Value};
 use serde_json::json;
 
 use torii_proto::descriptor;
+use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
+use torii_translate::policy::tracing::translate;
 
-use super::*;
-use crate::policy::envoy_validate;
+use super::{Cluster, Tracing};
+use crate::envoy_validate;
 
 fn backend(r#type: &str, conf: &[(&str, Kind)]) -> TracingBackend {
     let fields = conf.iter().map(|(key, kind)| {
@@ -32,6 +34,14 @@ fn text(text: &str) -> Kind {
 
 fn zipkin_at(url: &str) -> TracingBackend {
     backend("zipkin", &[("url", text(url))])
+}
+
+fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing, String> {
+    translate(backend, "default", service).map(|(tracing, _)| super::tracing(&tracing))
+}
+
+fn cluster(backend: &TracingBackend) -> Result<Cluster, String> {
+    translate(backend, "default", "").map(|(_, collector)| super::cluster(&collector))
 }
 
 fn json<M: prost::Message + prost::Name>(message: &M) -> serde_json::Value {

@@ -4,9 +4,11 @@ use serde_json::{Value, json};
 
 use torii_proto::descriptor;
 use torii_proto::envoy::config::cluster::v3::Cluster;
-use torii_resource::tags::SERVICE;
+use torii_resource::kinds::Mesh;
+use torii_translate::tls::ServerCertificate;
 
 use super::*;
+use crate::endpoint::encode_metadata;
 use crate::resource::TypeUrl;
 
 const CA: &str = include_str!("../../../tests/tls/secp384r1.crt");
@@ -47,7 +49,7 @@ fn https_offers_http2_from_tls_1_2_without_client_auth() {
         SecretName::ca("a"),
         SecretName::ca("b"),
     ];
-    let socket = downstream(&certificates, true).unwrap();
+    let socket = downstream(&certificates, true);
     let expected = downstream_context(json!({
         "commonTlsContext": {
             "alpnProtocols": ["h2", "http/1.1"],
@@ -65,18 +67,13 @@ fn https_offers_http2_from_tls_1_2_without_client_auth() {
 
 #[test]
 fn tls_listener_has_no_alpn() {
-    let socket = downstream(&[SecretName::ca("a")], false).unwrap();
+    let socket = downstream(&[SecretName::ca("a")], false);
     let context = config_json(&socket.socket);
     assert_eq!(context["commonTlsContext"].get("alpnProtocols"), None);
     assert_eq!(
         context["commonTlsContext"]["tlsParams"],
         json!({"tlsMinimumProtocolVersion": "TLSv1_2"})
     );
-}
-
-#[test]
-fn downstream_fails_without_certificate() {
-    assert!(downstream(&[], true).is_err());
 }
 
 #[test]
@@ -123,10 +120,6 @@ fn sidecar_accepts_own_mesh_identities_without_alpn() {
 
 #[test]
 fn mesh_upstream_verifies_spiffe_id() {
-    let tags = Tags::from([
-        (SERVICE.to_owned(), "echo".to_owned()),
-        ("version".to_owned(), "1".to_owned()),
-    ]);
     let expected = |peer: &str| {
         upstream(json!({
             "commonTlsContext": {
@@ -142,41 +135,49 @@ fn mesh_upstream_verifies_spiffe_id() {
             "sni": "echo{mesh=m,version=1}",
         }))
     };
-    let direct = upstream_mesh(("m", "m"), "echo", &tags, false).unwrap();
-    assert_eq!(config_json(&direct.socket), expected("spiffe://m/echo"));
-    assert_eq!(
-        secret_names(&direct),
-        ["identity_cert:secret:m", "mesh_ca:secret:m"]
-    );
-    let egress = upstream_mesh(("m", "m"), "echo", &tags, true).unwrap();
-    assert_eq!(
-        config_json(&egress.socket),
-        expected("spiffe://m/zone-egress")
-    );
-    assert!(upstream_mesh(("m", "m"), &"a".repeat(250), &tags, false).is_err());
+    for peer in ["spiffe://m/echo", "spiffe://m/zone-egress"] {
+        let socket = upstream_mesh(&ir::MeshTls {
+            source: source(),
+            own_mesh: "m".into(),
+            peer_mesh: "m".into(),
+            peer_id: peer.to_owned(),
+            sni: "echo{mesh=m,version=1}".to_owned(),
+        });
+        assert_eq!(config_json(&socket.socket), expected(peer));
+        assert_eq!(
+            secret_names(&socket),
+            ["identity_cert:secret:m", "mesh_ca:secret:m"]
+        );
+    }
 }
 
-fn external(tls: &ExternalTls<'_>) -> Value {
-    config_json(&upstream_external(tls).unwrap())
+fn source() -> ir::Source {
+    ir::ResourceRef::of::<Mesh>("", "m").field("mtls")
+}
+
+fn with_sni(sni: &str) -> ir::OriginateTls {
+    ir::OriginateTls {
+        sni: sni.to_owned(),
+        allow_renegotiation: false,
+        validation: None,
+        client_certificate: None,
+    }
+}
+
+fn external(tls: &ir::OriginateTls) -> Value {
+    config_json(&upstream_external(tls))
 }
 
 #[test]
 fn external_upstream_without_ca_only_sets_sni() {
-    let tls = ExternalTls {
-        host: "httpbin.com",
-        ..ExternalTls::default()
-    };
-    assert_eq!(external(&tls), upstream(json!({"sni": "httpbin.com"})));
-    let by_address = ExternalTls {
-        host: "10.0.0.1",
-        ..tls
-    };
-    assert_eq!(external(&by_address), upstream(json!({})));
-    let renegotiating = ExternalTls {
-        host: "10.0.0.1",
-        server_name: Some("a.com"),
+    assert_eq!(
+        external(&with_sni("httpbin.com")),
+        upstream(json!({"sni": "httpbin.com"}))
+    );
+    assert_eq!(external(&with_sni("")), upstream(json!({})));
+    let renegotiating = ir::OriginateTls {
         allow_renegotiation: true,
-        ..tls
+        ..with_sni("a.com")
     };
     assert_eq!(
         external(&renegotiating),
@@ -186,10 +187,14 @@ fn external_upstream_without_ca_only_sets_sni() {
 
 #[test]
 fn external_upstream_with_ca_verifies_san() {
-    let tls = ExternalTls {
-        host: "httpbin.com",
-        ca: Some(Pem::Data(CA.as_bytes())),
-        ..ExternalTls::default()
+    let verifying = |sni: &str, name: Option<&str>| {
+        external(&ir::OriginateTls {
+            validation: Some(ir::ServerValidation {
+                ca: CA.to_owned(),
+                subject_name: name.map(str::to_owned),
+            }),
+            ..with_sni(sni)
+        })
     };
     let expected = |name: &str| {
         json!({
@@ -203,28 +208,15 @@ fn external_upstream_with_ca_verifies_san() {
         })
     };
     assert_eq!(
-        external(&tls),
+        verifying("httpbin.com", Some("httpbin.com")),
         upstream(json!({"sni": "httpbin.com", "commonTlsContext": expected("httpbin.com")}))
     );
-    let named = ExternalTls {
-        server_name: Some("other.com"),
-        ..tls
-    };
     assert_eq!(
-        external(&named),
-        upstream(json!({"sni": "other.com", "commonTlsContext": expected("other.com")}))
-    );
-    let by_address = ExternalTls { host: "::1", ..tls };
-    assert_eq!(
-        external(&by_address),
+        verifying("", Some("::1")),
         upstream(json!({"commonTlsContext": expected("::1")}))
     );
-    let any_name = ExternalTls {
-        skip_hostname_verification: true,
-        ..tls
-    };
     assert_eq!(
-        external(&any_name),
+        verifying("httpbin.com", None),
         upstream(json!({
             "sni": "httpbin.com",
             "commonTlsContext": {"validationContext": {"trustedCa": {"inlineString": CA}}},
@@ -234,10 +226,10 @@ fn external_upstream_with_ca_verifies_san() {
 
 #[test]
 fn external_upstream_presents_client_certificate() {
-    let tls = ExternalTls {
-        host: "httpbin.com",
-        client: Some((Pem::Data(CERTIFICATE.as_bytes()), Pem::Data(KEY.as_bytes()))),
-        ..ExternalTls::default()
+    let client = ServerCertificate::parse_client(CERTIFICATE.as_bytes(), KEY.as_bytes());
+    let tls = ir::OriginateTls {
+        client_certificate: Some(client.unwrap().into()),
+        ..with_sni("httpbin.com")
     };
     assert_eq!(
         external(&tls),
@@ -249,92 +241,25 @@ fn external_upstream_presents_client_certificate() {
             }]},
         }))
     );
-    assert!(!format!("{tls:?}").contains("client"));
-}
-
-#[test]
-fn absent_secrets_are_replaced_by_placeholders() {
-    let tls = ExternalTls {
-        host: "httpbin.com",
-        ca: Some(Pem::Unavailable),
-        client: Some((Pem::Data(CERTIFICATE.as_bytes()), Pem::Unavailable)),
-        skip_hostname_verification: true,
-        ..ExternalTls::default()
-    };
-    assert_eq!(
-        external(&tls),
-        upstream(json!({
-            "sni": "httpbin.com",
-            "commonTlsContext": {
-                "tlsCertificates": [{
-                    "certificateChain": {"inlineString": "<certificates of the client>"},
-                    "privateKey": {"inlineString": "<private key of the client>"},
-                }],
-                "validationContext": {
-                    "trustedCa": {"inlineString": "<certificates of the authority>"},
-                },
-            },
-        }))
-    );
-}
-
-#[test]
-fn invalid_external_tls_reports_field() {
-    let plain = ExternalTls {
-        host: "httpbin.com",
-        ..ExternalTls::default()
-    };
-    let long = "a".repeat(256);
-    for (tls, field) in [
-        (
-            ExternalTls {
-                ca: Some(Pem::Data(KEY.as_bytes())),
-                ..plain
-            },
-            "caCert",
-        ),
-        (
-            ExternalTls {
-                client: Some((Pem::Data(CA.as_bytes()), Pem::Data(KEY.as_bytes()))),
-                ..plain
-            },
-            "clientCert",
-        ),
-        (
-            ExternalTls {
-                client: Some((Pem::Data(CERTIFICATE.as_bytes()), Pem::Data(b""))),
-                ..plain
-            },
-            "clientKey",
-        ),
-        (
-            ExternalTls {
-                server_name: Some(&long),
-                ..plain
-            },
-            "serverName",
-        ),
-    ] {
-        assert_eq!(upstream_external(&tls).unwrap_err().0, field);
-    }
+    assert!(!format!("{tls:?}").contains("PRIVATE KEY"));
 }
 
 #[test]
 fn socket_match_selects_by_endpoint_tags() {
-    let tags: Tags = ["c", "a", "b"]
-        .map(|key| (key.to_owned(), "1".to_owned()))
-        .into();
-    let socket = upstream_external(&ExternalTls {
-        host: "httpbin.com",
-        ..ExternalTls::default()
-    })
-    .unwrap();
+    let endpoint = ir::Endpoint {
+        host: "httpbin.com".to_owned(),
+        port: 443,
+        weight: 1,
+        tags: ["c", "a", "b"].into_iter().map(|key| (key, "1")).collect(),
+        source: source(),
+    };
+    let socket = upstream_external(&with_sni("httpbin.com"));
     let mut cluster = Cluster {
         name: "c".to_owned(),
         ..Cluster::default()
     }
     .encode_to_vec();
-    let encoded = socket_match("httpbin.com", &tags, &socket);
+    let encoded = socket_match("httpbin.com", &encode_metadata(&endpoint), &socket);
     wire::append(&mut cluster, SOCKET_MATCHES_FIELD, &encoded);
     let json = descriptor::to_json(TypeUrl::Cluster.as_str(), &cluster).unwrap();
     let expected = json!([{

@@ -1,96 +1,36 @@
-//! Tests the names and contents of SDS secrets.
+//! Tests the contents of SDS secrets.
 
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use torii_proto::descriptor;
+use torii_translate::tls::{CertificateSource, ServerCertificate, secret_name};
 
 use super::*;
 use crate::resource::TypeUrl;
 
 const RSA: &str = include_str!("../../../tests/tls/rsa-2048.crt");
 const RSA_KEY: &str = include_str!("../../../tests/tls/rsa-2048.key");
-const P256: &str = include_str!("../../../tests/tls/prime256v1.crt");
-const P256_KEY: &str = include_str!("../../../tests/tls/prime256v1.key");
-
-fn certificate(certificate: &str, key: &str) -> ServerCertificate {
-    ServerCertificate::parse(format!("{certificate}{key}").as_bytes()).unwrap()
-}
 
 fn secret_json(resource: &XdsResource) -> Value {
     descriptor::to_json(TypeUrl::Secret.as_str(), &resource.body).unwrap()
 }
 
 fn base64(text: &str) -> String {
-    // Use the protobuf JSON mapping, because no other base64 encoder is available here.
-    let secret = Secret {
-        name: String::new(),
-        r#type: Some(Type::TlsCertificate(TlsCertificate {
-            private_key: data_source(Specifier::InlineBytes(text.as_bytes().to_vec())),
-            ..TlsCertificate::default()
-        })),
-    };
-    let json = secret_json(&XdsResource::new("x", &secret));
-    json["tlsCertificate"]["privateKey"]["inlineBytes"]
-        .as_str()
-        .unwrap()
-        .to_owned()
-}
-
-#[test]
-fn secret_name_includes_key_type_and_source() {
-    let (rsa, ecdsa) = (certificate(RSA, RSA_KEY), certificate(P256, P256_KEY));
-    let name = |source| SecretName::server(&source, &rsa).to_string();
-    assert_eq!(
-        name(CertificateSource::Secret("echo-example-com-server-cert")),
-        "cert.rsa:secret:echo-example-com-server-cert"
-    );
-    assert_eq!(
-        name(CertificateSource::File("/certs/server.pem")),
-        "cert.rsa:file:/certs/server.pem"
-    );
-    let hosts = CertificateSource::Inline(&["a.com", "*.b.com"]);
-    let inline = name(hosts);
-    let hash = inline
-        .strip_prefix("cert.rsa:inline:a.com:*.b.com:")
-        .unwrap();
-    assert_eq!(hash.len(), 16);
-    assert_eq!(
-        name(CertificateSource::InlineString(&["a.com"])),
-        format!("cert.rsa:inlineString:a.com:{hash}")
-    );
-    assert!(
-        SecretName::server(&hosts, &ecdsa)
-            .as_str()
-            .starts_with("cert.ecdsa:inline:a.com:")
-    );
-    assert_eq!(SecretName::identity("m").as_str(), "identity_cert:secret:m");
-    assert_eq!(SecretName::ca("m").as_str(), "mesh_ca:secret:m");
-    assert_eq!(
-        SecretName::ca_of_all_meshes().as_str(),
-        "mesh_ca:secret:all"
-    );
-}
-
-#[test]
-fn different_inline_certificates_get_different_names() {
-    let hosts = CertificateSource::Inline(&["a.com"]);
-    let first = SecretName::server(&hosts, &certificate(RSA, RSA_KEY));
-    let other = certificate(
-        include_str!("../../../tests/tls/rsa-signs-certificates-only.crt"),
-        RSA_KEY,
-    );
-    assert_ne!(first, SecretName::server(&hosts, &other));
-    assert_eq!(
-        first,
-        SecretName::server(&hosts, &certificate(RSA, RSA_KEY))
-    );
+    STANDARD.encode(text)
 }
 
 #[test]
 fn server_certificate_uses_inline_string() {
-    let certificate = certificate(RSA, RSA_KEY);
-    let name = SecretName::server(&CertificateSource::Secret("s"), &certificate);
-    let resource = server(&name, &certificate);
+    let certificate = ServerCertificate::parse(format!("{RSA}{RSA_KEY}").as_bytes()).unwrap();
+    let name = secret_name(&CertificateSource::Secret("s"), &certificate);
+    let resource = render(
+        &name,
+        &SecretContent::Certificate(Arc::new(certificate.into())),
+    );
     assert_eq!(resource.name, "cert.rsa:secret:s");
     let expected = json!({
         "name": "cert.rsa:secret:s",
@@ -117,23 +57,14 @@ fn identity_uses_inline_bytes() {
 }
 
 #[test]
-fn combined_ca_bundle_lists_own_mesh_last() {
-    let (rsa, p256) = (
-        CaBundle::parse(RSA.as_bytes()).unwrap(),
-        CaBundle::parse(P256.as_bytes()).unwrap(),
+fn trust_bundle_uses_inline_bytes() {
+    let resource = render(
+        &SecretName::ca("m"),
+        &SecretContent::TrustBundle(RSA.to_owned()),
     );
-    let expected = |name: &str, text: &str| {
-        json!({
-            "name": name,
-            "validationContext": {"trustedCa": {"inlineBytes": base64(text)}},
-        })
-    };
-    assert_eq!(
-        secret_json(&ca("m", &rsa)),
-        expected("mesh_ca:secret:m", RSA)
-    );
-    assert_eq!(
-        secret_json(&ca_of_all_meshes([&rsa], &p256)),
-        expected("mesh_ca:secret:all", &format!("{RSA}\n{P256}"))
-    );
+    let expected = json!({
+        "name": "mesh_ca:secret:m",
+        "validationContext": {"trustedCa": {"inlineBytes": base64(RSA)}},
+    });
+    assert_eq!(secret_json(&resource), expected);
 }

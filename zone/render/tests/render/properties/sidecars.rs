@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
+use torii_ir::SecretString;
 use torii_mesh::{AffectedProxies, HostAddresses, Index, ProxyId, SidecarView};
-use torii_render::tls::SecretString;
 use torii_render::{
     DataplaneFeatures, DnsMode, ProxyIdentity, SidecarRenderer, render_sidecar,
     split_sidecar_listeners,

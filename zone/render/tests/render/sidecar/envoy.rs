@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
+use torii_ir::{SecretName, SecretString};
 use torii_proto::descriptor;
-use torii_render::tls::{CaBundle, SecretString, secret};
+use torii_render::tls::secret;
 use torii_render::{Rendered, TypeUrl};
 
 use super::{ALLOW_WEB, DELAY, LIMIT, MTLS_OFF, PERMISSIVE, STRICT, dataplane, rendered};
@@ -13,11 +14,10 @@ use crate::support;
 fn bootstrap(rendered: &Rendered) -> Value {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/");
     let read = |name: &str| std::fs::read_to_string(format!("{dir}{name}")).unwrap();
-    let ca = CaBundle::parse(read("rsa-2048.crt").as_bytes()).unwrap();
     let key = SecretString::new(read("prime256v1.key"));
     let secrets = [
         secret::identity("default", &read("prime256v1.crt"), &key),
-        secret::ca("default", &ca),
+        secret::trust_bundle(&SecretName::ca("default"), &read("rsa-2048.crt")),
     ];
     let secrets = secrets
         .each_ref()

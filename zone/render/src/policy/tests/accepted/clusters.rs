@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use torii_ir as ir;
 use torii_mesh::Protocol;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
@@ -13,10 +14,12 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 };
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds;
+use torii_resource::policy::Policy;
+use torii_translate::policy as translate;
+use torii_translate::policy::timeout::Timeouts;
 
 use super::{DURATIONS, FRACTIONS, U32_MAX, timeouts};
-use crate::policy::tests::spec;
-use crate::policy::timeout::Timeouts;
+use crate::policy::tests::{policy, with_spec};
 use crate::policy::{circuit_breaker, health_check};
 use crate::wire;
 
@@ -46,13 +49,14 @@ pub(super) fn all(log: &Path) -> Vec<Cluster> {
 }
 
 fn add_circuit_breakers(clusters: &mut Clusters) {
-    let mut add = |spec: &kuma::CircuitBreaker| {
-        clusters.add(|cluster| circuit_breaker::apply(&[spec], cluster));
+    let mut add = |policy: &Policy<kinds::CircuitBreaker>| {
+        let breaker = translate::circuit_breaker::translate(&[policy]);
+        clusters.add(|cluster| circuit_breaker::apply(&breaker, cluster));
     };
     for number in [0, 1, 100, 101, U32_MAX] {
         let errors = format!("{{consecutive: {number}}}");
         let hosts = format!("requestVolume: {number}, minimumHosts: {number}");
-        let mut spec = spec::<kinds::CircuitBreaker>(&format!(
+        let mut policy = policy::<kinds::CircuitBreaker>(&format!(
             "{{maxEjectionPercent: {number}, splitExternalAndLocalErrors: true, \
              detectors: {{totalErrors: {errors}, gatewayErrors: {errors}, localErrors: {errors}, \
              standardDeviation: {{{hosts}}}, failure: {{{hosts}, threshold: {number}}}}}, \
@@ -60,27 +64,36 @@ fn add_circuit_breakers(clusters: &mut Clusters) {
              maxRequests: {number}}}}}"
         ));
         for factor in FRACTIONS {
-            let detectors = spec.conf.as_mut().unwrap().detectors.as_mut().unwrap();
+            let detectors = policy
+                .spec
+                .conf
+                .as_mut()
+                .unwrap()
+                .detectors
+                .as_mut()
+                .unwrap();
             detectors.standard_deviation.as_mut().unwrap().factor = Some(factor);
-            add(&spec);
+            add(&policy);
         }
     }
     // The second conf uses the default outlier detection.
     for conf in ["{detectors: {}}", "{thresholds: {maxRetries: 1}}"] {
         for time in DURATIONS {
-            let mut spec = spec::<kinds::CircuitBreaker>(conf);
-            let conf = spec.conf.as_mut().unwrap();
+            let mut policy = policy::<kinds::CircuitBreaker>(conf);
+            let conf = policy.spec.conf.as_mut().unwrap();
             conf.interval = Some(time);
             conf.base_ejection_time = Some(time);
-            add(&spec);
+            add(&policy);
         }
     }
-    add(&kuma::CircuitBreaker::default());
+    add(&with_spec(kuma::CircuitBreaker::default()));
 }
 
 fn add_health_checks(clusters: &mut Clusters, log: &Path) {
-    let mut add = |spec: &kuma::HealthCheck, protocol| {
-        clusters.add(|cluster| health_check::apply(spec, protocol, cluster));
+    let mut add = |policy: &Policy<kinds::HealthCheck>, protocol| {
+        if let Some(check) = translate::health_check::translate(policy, None) {
+            clusters.add(|cluster| health_check::apply(&check, protocol, cluster));
+        }
     };
     let required = "interval: 1s, timeout: 1s";
     let headers = "{header: {key: host, value: a}}, {header: {key: ':path', value: a}}, {}, \
@@ -103,44 +116,47 @@ fn add_health_checks(clusters: &mut Clusters, log: &Path) {
             log.display()
         ),
     ] {
-        for protocol in [Protocol::Http, Protocol::Grpc, Protocol::Tcp] {
+        for protocol in [ir::Protocol::Http1, ir::Protocol::Http2, ir::Protocol::Tcp] {
             let conf = format!("{{{required}, {extra}}}");
-            add(&spec::<kinds::HealthCheck>(&conf), protocol);
+            add(&policy::<kinds::HealthCheck>(&conf), protocol);
         }
     }
     for time in DURATIONS {
-        let mut all = spec::<kinds::HealthCheck>(&format!("{{{required}}}"));
-        let conf = all.conf.as_mut().unwrap();
+        let mut all = policy::<kinds::HealthCheck>(&format!("{{{required}}}"));
+        let conf = all.spec.conf.as_mut().unwrap();
         conf.initial_jitter = Some(time);
         conf.interval_jitter = Some(time);
         conf.no_traffic_interval = Some(time);
-        add(&all, Protocol::Http);
-        let conf = all.conf.as_mut().unwrap();
+        add(&all, ir::Protocol::Http1);
+        let conf = all.spec.conf.as_mut().unwrap();
         conf.interval = Some(time);
         conf.timeout = Some(time);
-        add(&all, Protocol::Http);
+        add(&all, ir::Protocol::Http1);
     }
     for fraction in FRACTIONS {
         for fail in [false, true] {
-            let mut spec = spec::<kinds::HealthCheck>(&format!("{{{required}}}"));
-            let conf = spec.conf.as_mut().unwrap();
+            let mut policy = policy::<kinds::HealthCheck>(&format!("{{{required}}}"));
+            let conf = policy.spec.conf.as_mut().unwrap();
             conf.healthy_panic_threshold = Some(fraction as f32);
             conf.fail_traffic_on_panic = Some(fail);
-            add(&spec, Protocol::Http);
+            add(&policy, ir::Protocol::Http1);
         }
     }
-    add(&kuma::HealthCheck::default(), Protocol::Http);
+    add(
+        &with_spec(kuma::HealthCheck::default()),
+        ir::Protocol::Http1,
+    );
 }
 
 fn add_timeouts(clusters: &mut Clusters) {
-    for spec in timeouts() {
+    for policy in timeouts() {
         clusters.add(|cluster| {
-            let times = Timeouts::for_gateway(&[&spec], Protocol::Grpc);
-            cluster.connect_timeout = Some(times.connect);
+            let times = Timeouts::for_gateway(&[&policy], Protocol::Grpc).upstream;
+            cluster.connect_timeout = Some(wire::duration(times.connect.value));
             let options = HttpProtocolOptions {
                 common_http_protocol_options: Some(Common {
-                    idle_timeout: Some(times.idle),
-                    max_stream_duration: Some(times.max_stream),
+                    idle_timeout: Some(wire::duration(times.idle.value)),
+                    max_stream_duration: Some(wire::duration(times.max_stream.value)),
                     ..Common::default()
                 }),
                 upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(

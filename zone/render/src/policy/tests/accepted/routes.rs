@@ -12,66 +12,71 @@ use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::mesh::v1alpha1::fault_injection::Conf;
 use torii_proto::kuma::mesh::v1alpha1::fault_injection::conf::{Abort, Delay, ResponseBandwidth};
 use torii_resource::kinds;
+use torii_resource::policy::Policy;
+use torii_translate::policy as translate;
+use torii_translate::policy::timeout::Timeouts;
 
 use super::{DURATIONS, FRACTIONS, U32_MAX, timeouts};
-use crate::policy::tests::spec;
-use crate::policy::timeout::Timeouts;
+use crate::policy::tests::{policy, with_spec};
 use crate::policy::{fault_injection, rate_limit, retry};
+use crate::wire;
 
-fn retries() -> Vec<kuma::Retry> {
+fn retries() -> Vec<Policy<kinds::Retry>> {
     let all = format!("numRetries: {U32_MAX}, retryOn: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 77, 0]");
     let http = format!(
         "{{http: {{{all}, retriableStatusCodes: [0, 200, {U32_MAX}], retriableMethods: [GET, NONE, 77]}}, grpc: {{{all}}}}}"
     );
-    let mut specs = vec![
-        spec::<kinds::Retry>(&http),
-        spec::<kinds::Retry>("{http: {}, grpc: {}}"),
-        spec::<kinds::Retry>("{http: {numRetries: 0}}"),
+    let mut policies = vec![
+        policy::<kinds::Retry>(&http),
+        policy::<kinds::Retry>("{http: {}, grpc: {}}"),
+        policy::<kinds::Retry>("{http: {numRetries: 0}}"),
     ];
     for base in DURATIONS {
         for max in DURATIONS {
-            let mut spec = spec::<kinds::Retry>("{http: {backOff: {}}}");
-            let http = spec.conf.as_mut().unwrap().http.as_mut().unwrap();
+            let mut policy = policy::<kinds::Retry>("{http: {backOff: {}}}");
+            let http = policy.spec.conf.as_mut().unwrap().http.as_mut().unwrap();
             http.per_try_timeout = Some(max);
             let back_off = http.back_off.as_mut().unwrap();
             back_off.base_interval = Some(base);
             back_off.max_interval = Some(max);
-            specs.push(spec);
+            policies.push(policy);
         }
     }
-    specs
+    policies
 }
 
 fn limits() -> Vec<Any> {
     let headers = "{key: Host, value: a}, {key: ':path', value: a}, {}, {key: 'a b'}, \
         {key: a, value: '100% %RESP(x)% %NO%', append: true}, "
         .repeat(20);
-    let mut specs: Vec<kuma::RateLimit> = ["0", "200", "299", "429", "499", "600", "4294967295"]
+    let mut policies: Vec<_> = ["0", "200", "299", "429", "499", "600", "4294967295"]
         .into_iter()
         .map(|status| {
-            spec::<kinds::RateLimit>(&format!(
+            policy::<kinds::RateLimit>(&format!(
                 "{{http: {{requests: {U32_MAX}, interval: 1s, onRateLimit: {{status: {status}, headers: [{headers}]}}}}}}"
             ))
         })
         .collect();
     for time in DURATIONS {
         for requests in [0, 1, U32_MAX] {
-            let mut spec = spec::<kinds::RateLimit>("{http: {}}");
-            let http = spec.conf.as_mut().unwrap().http.as_mut().unwrap();
+            let mut policy = policy::<kinds::RateLimit>("{http: {}}");
+            let http = policy.spec.conf.as_mut().unwrap().http.as_mut().unwrap();
             http.requests = requests;
             http.interval = Some(time);
-            specs.push(spec);
+            policies.push(policy);
         }
     }
-    let rendered = specs
+    let valid = policies
         .iter()
-        .filter_map(|spec| rate_limit::per_route(spec).ok().flatten());
-    rendered.collect()
+        .filter_map(|policy| translate::rate_limit::translate(policy).ok().flatten());
+    valid
+        .map(|limit| wire::any(&rate_limit::config(&limit)))
+        .collect()
 }
 
 fn faults() -> Vec<Any> {
-    let mut specs = Vec::new();
-    let mut add = |spec: kuma::FaultInjection| specs.push(spec);
+    let mut policies = Vec::new();
+    let mut add = |policy: Policy<kinds::FaultInjection>| policies.push(policy);
     for fraction in FRACTIONS {
         let percentage = Some(fraction);
         for http_status in [0, 199, 200, 599, 600, U32_MAX] {
@@ -111,17 +116,19 @@ fn faults() -> Vec<Any> {
             }));
         }
     }
-    let rendered = specs
+    let valid = policies
         .iter()
-        .filter_map(|spec| fault_injection::per_route(spec).ok().flatten());
-    rendered.collect()
+        .filter_map(|policy| translate::fault_injection::translate(policy).ok().flatten());
+    valid
+        .map(|faults| wire::any(&fault_injection::config(&faults)))
+        .collect()
 }
 
-fn injection(conf: Conf) -> kuma::FaultInjection {
-    kuma::FaultInjection {
+fn injection(conf: Conf) -> Policy<kinds::FaultInjection> {
+    with_spec(kuma::FaultInjection {
         conf: Some(conf),
         ..kuma::FaultInjection::default()
-    }
+    })
 }
 
 /// Builds a route to an arbitrary cluster.
@@ -144,18 +151,19 @@ fn route(fill: impl FnOnce(&mut RouteAction)) -> Route {
 /// Returns a route configuration with one route per policy and boundary value.
 pub(super) fn all() -> RouteConfiguration {
     let mut routes = Vec::new();
-    for spec in timeouts() {
+    for policy in timeouts() {
         routes.push(route(|action| {
-            let times = Timeouts::for_gateway(&[&spec], Protocol::Grpc);
-            action.timeout = Some(times.request);
-            action.idle_timeout = Some(times.stream_idle);
+            let times = Timeouts::for_gateway(&[&policy], Protocol::Grpc);
+            action.timeout = Some(wire::duration(times.request.value));
+            action.idle_timeout = Some(wire::duration(times.stream_idle.value));
         }));
     }
-    for spec in retries() {
+    for policy in retries() {
         for protocol in [Protocol::Http, Protocol::Http2, Protocol::Grpc] {
             routes.push(route(|action| {
-                action.retry_policy =
-                    retry::for_route(&[&spec], protocol).map(|retries| retries.policy);
+                action.retry_policy = translate::retry::for_route(&[&policy], protocol)
+                    .as_ref()
+                    .map(retry::policy);
             }));
         }
     }

@@ -1,0 +1,215 @@
+//! Applies the action of a matched route as Envoy would (gateway-xds §3.5-§3.7).
+
+use std::net::IpAddr;
+
+use torii_api_types::explain::{
+    BackendProblem, EditKind, EditTrace, Forwarded, HeaderLine, LocalReply, MirrorTrace,
+    RequestOutcome, ResponseSource, host_and_port,
+};
+use torii_ir::header::TAGS;
+use torii_ir::name::{service_of_cluster, trim_trailing_dot};
+use torii_ir::{self as ir, Action, HostRewrite, PathMatch, PathRewrite, RedirectPort, Upstream};
+
+use crate::backend::{self, BackendFailure};
+use crate::headers::Headers;
+use crate::{header_mutation, limits};
+
+/// A matched route and the nodes that contain it.
+pub(crate) struct MatchedRoute<'a> {
+    pub(crate) gateway: &'a ir::Gateway,
+    pub(crate) table: &'a ir::RouteTable,
+    pub(crate) host: &'a ir::VirtualHost,
+    pub(crate) route: &'a ir::Route,
+}
+
+/// Returns the response of a virtual host without routes.
+pub(crate) fn no_routes_reply(host: &ir::VirtualHost, headers: &Headers) -> LocalReply {
+    LocalReply {
+        by: ResponseSource::Gateway,
+        response_edits: header_mutation::evaluate_response(&host.response, headers),
+        ..LocalReply::by_envoy(404, "the virtual host has no routes")
+    }
+}
+
+impl MatchedRoute<'_> {
+    /// Applies the route's action to a request. Afterward, `headers` holds the headers sent
+    /// upstream.
+    pub(crate) fn evaluate(
+        &self,
+        headers: &mut Headers,
+        notes: &mut Vec<String>,
+    ) -> RequestOutcome {
+        match &self.route.rule.action {
+            Action::Redirect(redirect) => {
+                RequestOutcome::Answered(self.redirect(redirect, headers))
+            }
+            Action::Forward(forward) => {
+                RequestOutcome::Forwarded(self.forward(forward, headers, notes))
+            }
+        }
+    }
+
+    fn redirect(&self, redirect: &ir::Redirect, headers: &mut Headers) -> LocalReply {
+        headers.path = rewrite_path(self.route, &headers.path);
+        let own_scheme = if self.host.require_tls {
+            "https"
+        } else {
+            "http"
+        };
+        let scheme = redirect.scheme.as_deref().unwrap_or(own_scheme);
+        let (request_host, request_port) = host_and_port(&headers.authority);
+        let host = redirect.host.as_deref().unwrap_or(request_host);
+        let port = match (redirect.port, request_port) {
+            (RedirectPort::Number(port), _) => format!(":{port}"),
+            (RedirectPort::FromRequest, Some(port)) => format!(":{port}"),
+            (RedirectPort::FromRequest, None) | (RedirectPort::SchemeDefault, _) => String::new(),
+        };
+        LocalReply {
+            status: redirect.status as u16,
+            by: ResponseSource::Route,
+            reason: "the rule redirects".to_owned(),
+            location: Some(format!("{scheme}://{host}{port}{}", headers.path)),
+            response_edits: self.response_edits(headers),
+        }
+    }
+
+    /// Returns the response header mutations. `headers` are the request headers at the time of the
+    /// response.
+    fn response_edits(&self, headers: &Headers) -> Vec<EditTrace> {
+        let levels = [&self.host.response, &self.route.rule.response].into_iter();
+        levels
+            .flat_map(|edits| header_mutation::evaluate_response(edits, headers))
+            .collect()
+    }
+
+    /// With several backends, the explanation shows the request that the first one receives.
+    fn forward(
+        &self,
+        forward: &ir::Forward,
+        headers: &mut Headers,
+        notes: &mut Vec<String>,
+    ) -> Forwarded {
+        let limits = limits::for_request(self.gateway, forward, &headers.method);
+        let original = headers.clone();
+        let first = forward.backends.first().map(|backend| &backend.target);
+        // The tags header is handled before the rule's mutations.
+        let tags =
+            Some(&self.table.tags_header).filter(|_| !first.is_some_and(ir::Target::is_external));
+        let mut request_edits = vec![EditTrace {
+            kind: tags.map_or(EditKind::Remove, |_| EditKind::Set),
+            name: TAGS.to_owned(),
+            value: tags.map(ToString::to_string),
+        }];
+        header_mutation::apply(&request_edits, headers);
+        let rule_edits = header_mutation::evaluate_request(&self.route.rule.request, headers);
+        header_mutation::apply(&rule_edits, headers);
+        notes.extend(rule_edits.iter().filter_map(skipped_edit_note));
+        request_edits.extend(rule_edits);
+        // Envoy rewrites the host and path after the header mutations.
+        let cluster = first.and_then(|target| self.gateway.clusters.get(target.cluster()));
+        if let Some(host) = rewritten_host(forward, cluster.map(|cluster| &cluster.upstream)) {
+            host.clone_into(&mut headers.authority);
+        }
+        headers.path = rewrite_path(self.route, &headers.path);
+        let problem = |failure| {
+            let (status, reason, headers) = match failure {
+                // Envoy sends this response before it mutates the request.
+                BackendFailure::NoCluster(reason) => (500, reason, &original),
+                BackendFailure::NoEndpoints(reason) => (503, reason, &*headers),
+            };
+            BackendProblem {
+                status: Some(status),
+                reason: reason.to_owned(),
+                response_edits: self.response_edits(headers),
+            }
+        };
+        Forwarded {
+            limits: Box::new(limits),
+            backends: backend::traces(self.gateway, &forward.backends, problem),
+            mirror: forward
+                .mirrors
+                .first()
+                .map(|mirror| self.mirror_trace(mirror)),
+            host: headers.authority.clone(),
+            path: headers.path.clone(),
+            response_edits: self.response_edits(headers),
+            headers: headers.lines().map(header_line).collect(),
+            request_edits,
+        }
+    }
+
+    fn mirror_trace(&self, mirror: &ir::Mirror) -> MirrorTrace {
+        let name = mirror.target.cluster();
+        let cluster = self.gateway.clusters.get(name);
+        MirrorTrace {
+            cluster: name.to_owned(),
+            service: cluster
+                .map_or_else(|| service_of_cluster(name), |cluster| &cluster.service)
+                .to_owned(),
+            percentage: mirror.percentage.get(),
+        }
+    }
+}
+
+/// Returns the Host header that the backend receives, if the route or the zone egress rewrites it.
+fn rewritten_host<'a>(forward: &'a ir::Forward, upstream: Option<&'a Upstream>) -> Option<&'a str> {
+    match (upstream, &forward.host) {
+        (
+            Some(Upstream::Mesh {
+                egress_host: Some(host),
+                ..
+            }),
+            _,
+        )
+        | (_, Some(HostRewrite::Literal(host))) => Some(host),
+        (Some(Upstream::External { endpoints, .. }), Some(HostRewrite::Backend)) => {
+            let host = &endpoints.first()?.endpoint.host;
+            host.parse::<IpAddr>()
+                .is_err()
+                .then(|| trim_trailing_dot(host))
+        }
+        _ => None,
+    }
+}
+
+fn skipped_edit_note(edit: &EditTrace) -> Option<String> {
+    (edit.kind == EditKind::Skip).then(|| {
+        format!(
+            "header {} is not modified because its value would be empty for this request",
+            edit.name
+        )
+    })
+}
+
+fn header_line((name, value): (&str, &str)) -> HeaderLine {
+    HeaderLine {
+        name: name.to_owned(),
+        value: value.to_owned(),
+    }
+}
+
+/// Returns the path after the route's rewrite. The query string is preserved.
+fn rewrite_path(route: &ir::Route, path: &str) -> String {
+    let (without_query, query) = path.split_at(path.find('?').unwrap_or(path.len()));
+    let rewritten = match (&route.rewrite, &route.matcher.path) {
+        (None, _) => return path.to_owned(),
+        (Some(PathRewrite::Prefix(rewritten)), PathMatch::Prefix(root)) => {
+            let suffix = without_query.get(root.len()..).unwrap_or_default();
+            let suffix = if without_query == "/" { "" } else { suffix };
+            format!("{rewritten}{suffix}")
+        }
+        // Envoy treats an empty rewrite as no rewrite.
+        (Some(PathRewrite::Prefix(rewritten)), _) if rewritten.is_empty() => {
+            return path.to_owned();
+        }
+        (Some(PathRewrite::Prefix(rewritten) | PathRewrite::Full(rewritten)), _) => {
+            rewritten.clone()
+        }
+    };
+    let rewritten = if rewritten.is_empty() {
+        "/"
+    } else {
+        &rewritten
+    };
+    format!("{rewritten}{query}")
+}

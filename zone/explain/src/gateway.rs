@@ -1,0 +1,167 @@
+//! Evaluates a request against the IR of a gateway, step by step.
+
+use std::collections::BTreeSet;
+
+use torii_api_types::explain::{
+    Explanation, GatewayRequest, LocalReply, NormalizedRequest, RequestOutcome,
+};
+use torii_ir::{self as ir, Action, Fallback, PatchTarget, Traffic};
+
+use crate::action::{self, MatchedRoute};
+use crate::select::{self, Selected};
+use crate::{backend, normalize};
+
+/// Explains how `gateway` handles `request`, leaving [`Explanation::proxy`] empty. Also returns the
+/// names of the route table and the clusters that the request reaches.
+pub fn evaluate<'a>(
+    gateway: &'a ir::Gateway,
+    request: &GatewayRequest,
+) -> (Explanation, Vec<&'a str>) {
+    let mut explanation = Explanation {
+        gateway: gateway
+            .source
+            .as_ref()
+            .map(|source| source.resource.to_string()),
+        request: NormalizedRequest::from_request(request),
+        ..Explanation::default()
+    };
+    let mut reached = Vec::new();
+    explanation.outcome = evaluate_connection(gateway, request, &mut explanation, &mut reached);
+    explanation
+        .notes
+        .extend(gateway.patches.as_ref().and_then(patches_note));
+    (explanation, reached)
+}
+
+/// Selects the listener and the filter chain, and continues with the chain's traffic.
+fn evaluate_connection<'a>(
+    gateway: &'a ir::Gateway,
+    request: &GatewayRequest,
+    explanation: &mut Explanation,
+    reached: &mut Vec<&'a str>,
+) -> RequestOutcome {
+    let Selected { step, value: found } = select::listener(request, &gateway.listeners);
+    explanation.listener = step;
+    let Some(listener) = found else {
+        return select::no_listener(request, &explanation.listener);
+    };
+    if let Some(closed) = select::tls_mismatch(request, listener) {
+        return closed;
+    }
+    let Selected { step, value: found } = select::chain(request, &listener.chains);
+    explanation.filter_chain = step;
+    let Some(chain) = found else {
+        return RequestOutcome::Closed {
+            reason: "no filter chain matches the server name".to_owned(),
+        };
+    };
+    match &chain.traffic {
+        Traffic::Tcp(route) => {
+            reached.extend(
+                route
+                    .backends
+                    .iter()
+                    .map(|backend| backend.target.cluster()),
+            );
+            RequestOutcome::Connected {
+                backends: backend::traces(gateway, &route.backends, backend::closed_connection),
+            }
+        }
+        Traffic::Http { route_table } => {
+            reached.push(route_table);
+            match gateway.route_tables.get(route_table) {
+                Some(table) => evaluate_request(gateway, table, request, explanation, reached),
+                None => not_found("the route table does not exist"),
+            }
+        }
+    }
+}
+
+/// Selects the virtual host and the route, and applies the route's action.
+fn evaluate_request<'a>(
+    gateway: &'a ir::Gateway,
+    table: &'a ir::RouteTable,
+    request: &GatewayRequest,
+    explanation: &mut Explanation,
+    reached: &mut Vec<&'a str>,
+) -> RequestOutcome {
+    let mut headers = match normalize::normalize_request(request) {
+        Ok(headers) => headers,
+        Err(reply) => return RequestOutcome::Answered(reply),
+    };
+    explanation.request.path.clone_from(&headers.path);
+    let Selected { step, value: found } = select::host(&headers.authority, &table.hosts);
+    explanation.virtual_host = step;
+    let Some(host) = found else {
+        return not_found("no virtual host matches the hostname");
+    };
+    match host.fallback {
+        Some(Fallback::Misdirected) => {
+            let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";
+            return RequestOutcome::Answered(LocalReply::by_envoy(421, reason));
+        }
+        Some(Fallback::NotFound) => {
+            return RequestOutcome::Answered(action::no_routes_reply(host, &headers));
+        }
+        None => {}
+    }
+    // The user may have expected a shadowed route to apply.
+    let shadowed = ir::shadowed_routes(&host.domain, &host.routes).into_iter();
+    explanation.notes.extend(shadowed.map(|(route, reason)| {
+        format!(
+            "{} of {} {reason}",
+            route.source.field, route.source.resource.name
+        )
+    }));
+    let (step, found) = select::route(&host.routes, &headers, &mut explanation.notes);
+    explanation.route = step;
+    let Some(route) = found else {
+        return not_found("no route in the virtual host matches");
+    };
+    if let Action::Forward(forward) = &route.rule.action {
+        reached.extend(
+            forward
+                .backends
+                .iter()
+                .map(|backend| backend.target.cluster()),
+        );
+    }
+    let matched = MatchedRoute {
+        gateway,
+        table,
+        host,
+        route,
+    };
+    matched.evaluate(&mut headers, &mut explanation.notes)
+}
+
+fn not_found(reason: &str) -> RequestOutcome {
+    RequestOutcome::Answered(LocalReply::by_envoy(404, reason))
+}
+
+/// Returns a note if patches modify the gateway, because their effect is not evaluated.
+fn patches_note(patches: &ir::Patches) -> Option<String> {
+    let targets = patches.patches.iter().map(|patch| match patch.target {
+        PatchTarget::Resource => "any resources that conf.resources replaces",
+        PatchTarget::Cluster { .. } => "clusters",
+        PatchTarget::Listener { .. } => "listeners",
+        PatchTarget::NetworkFilter { .. } => "network filters",
+        PatchTarget::HttpFilter { .. } => "HTTP filters",
+        PatchTarget::VirtualHost { .. } => "virtual hosts",
+    });
+    let omitted = patches
+        .omit_generated
+        .then_some("all listeners and routes (by omitting them)");
+    let changes: Vec<_> = targets
+        .chain(omitted)
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect();
+    (!changes.is_empty()).then(|| {
+        format!(
+            "{} modifies this gateway ({}), so Envoy's behavior may differ from this explanation",
+            patches.source.resource,
+            changes.join(", ")
+        )
+    })
+}

@@ -1,0 +1,34 @@
+//! Explains how a proxy handles a request, by evaluating the [IR](torii_ir) that its configuration
+//! is rendered from.
+//!
+//! This crate adds the behavior of Envoy 1.40 to the IR: path normalization, matching of hosts,
+//! headers and query parameters, header mutation and redirects. The conformance tests check that
+//! behavior against a real Envoy.
+//!
+//! The model assumes HTTP/1.1 and has no client address, so it does not cover headers that Envoy
+//! generates per connection or request (`x-forwarded-for`, `x-request-id`, …).
+//!
+//! Pure: no I/O, clock or randomness. This crate imports no Kuma or Envoy message. Only `view` and
+//! `outbound` read the index.
+
+mod action;
+mod backend;
+mod gateway;
+mod header_mutation;
+mod header_value;
+mod headers;
+mod limits;
+mod matching;
+mod normalize;
+mod outbound;
+mod pattern;
+mod query;
+mod select;
+#[cfg(test)]
+mod tests;
+mod truncate;
+mod view;
+
+pub use gateway::evaluate;
+pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
+pub use view::{GatewaySelectorError, explain, select_gateway};

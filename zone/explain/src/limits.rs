@@ -1,0 +1,72 @@
+//! Describes the timeouts, retries, rate limit and fault injection that apply to a request.
+
+use torii_api_types::explain::RequestLimits;
+use torii_ir::{self as ir, Duration, Retry, Sourced};
+
+/// Returns the limits for a request with `method` on a route that forwards it.
+pub(crate) fn for_request(
+    gateway: &ir::Gateway,
+    forward: &ir::Forward,
+    method: &str,
+) -> RequestLimits {
+    let traffic = &forward.traffic;
+    let describe = |time: Duration| time.nonzero().map(|time| time.to_string());
+    let timeout = |time: &Option<Sourced<Duration>>| describe(time.as_ref()?.value);
+    let backends = forward.backends.iter();
+    let clusters = backends.filter_map(|backend| gateway.clusters.get(backend.target.cluster()));
+    let connect_timeout = clusters.map(|cluster| cluster.timeouts.connect.value).max();
+    let mut limits = RequestLimits {
+        request_timeout: timeout(&traffic.request_timeout),
+        stream_idle_timeout: timeout(&traffic.stream_idle_timeout),
+        connect_timeout: connect_timeout.and_then(describe),
+        rate: traffic.rate_limit.as_ref().map(describe_rate_limit),
+        faults: traffic.fault.as_ref().map(describe_faults),
+        ..RequestLimits::default()
+    };
+    let is_retriable = |retry: &&Retry| {
+        retry.methods.is_empty() || retry.methods.iter().any(|listed| listed == method)
+    };
+    if let Some(retry) = traffic.retry.as_ref().filter(is_retriable) {
+        limits.retries = retry.retries.unwrap_or(1);
+        limits.retry_on.clone_from(&retry.retry_on);
+        if retry.safe_methods && Retry::SAFE_METHODS.contains(&method) {
+            limits
+                .retry_on
+                .push(Retry::SAFE_METHOD_CONDITION.to_owned());
+        }
+        limits.per_try_timeout = retry.per_try_timeout.and_then(describe);
+    }
+    limits
+}
+
+fn describe_rate_limit(limit: &ir::RateLimit) -> String {
+    format!(
+        "{} requests per {} across all clients, then status {} ({})",
+        limit.requests,
+        limit.interval,
+        limit.status.unwrap_or(429),
+        limit.source.resource
+    )
+}
+
+fn describe_faults(faults: &ir::FaultInjection) -> String {
+    let delay = faults
+        .delay
+        .map(|fault| format!("delay {} % by {}", fault.percentage.get(), fault.value));
+    let abort = faults.abort.map(|fault| {
+        format!(
+            "abort {} % with status {}",
+            fault.percentage.get(),
+            fault.value
+        )
+    });
+    let bandwidth = faults.bandwidth_kbps.map(|fault| {
+        let limit = match fault.value {
+            kbps if kbps % 1_000 == 0 => format!("{} mbps", kbps / 1_000),
+            kbps => format!("{kbps} kbps"),
+        };
+        format!("throttle {} % to {limit}", fault.percentage.get())
+    });
+    let parts: Vec<String> = delay.into_iter().chain(abort).chain(bandwidth).collect();
+    format!("{} ({})", parts.join(", "), faults.source.resource)
+}

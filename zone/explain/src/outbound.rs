@@ -1,0 +1,337 @@
+//! Explains the path of an application's outbound request: hostname, VIP, sidecar listener and
+//! upstream services.
+//!
+//! Uses the same translation as the sidecar renderer to determine the listeners, their
+//! destinations and the endpoints. Permissions are those that the destination's sidecars enforce.
+
+mod context;
+mod rule;
+#[cfg(test)]
+mod tests;
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use torii_api_types::explain::{
+    BackendProblem, BackendTrace, NormalizedRequest, OutboundExplanation, OutboundOutcome,
+    OutboundQuery, default_port,
+};
+use torii_ir::{Diagnostics, Endpoint};
+use torii_mesh::{SidecarView, VipOutbound};
+use torii_resource::kinds::{self, TrafficPermission};
+use torii_resource::tags::SERVICE;
+use torii_resource::{CompactMap, ResourceKey, policy};
+use torii_translate::outbound::{
+    OutboundResolver, ServedOutbound, WeightedDestination, is_passthrough_enabled, outbounds,
+};
+use torii_translate::upstream::backend::UpstreamKind;
+use torii_translate::upstream::cluster::{self, ClusterSpec};
+use torii_translate::upstream::policies::PolicySource;
+
+use crate::backend;
+
+pub use context::{OutboundContext, OutboundQueryError};
+
+/// Explains how a sidecar handles an outbound request from its application.
+pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> OutboundExplanation {
+    let view = &context.view;
+    let mut report = Diagnostics::default();
+    let mut explanation = OutboundExplanation {
+        proxy: view.proxy.id.to_string(),
+        request: NormalizedRequest::from_request(&query.request),
+        ..OutboundExplanation::default()
+    };
+    explanation.outcome = evaluate_request(context, query, &mut explanation, &mut report);
+    let (errors, _) = report.finish();
+    let errors = errors.iter().map(ToString::to_string);
+    explanation.notes.extend(errors);
+    explanation
+}
+
+/// Runs the steps in order until one determines the outcome.
+fn evaluate_request(
+    context: &OutboundContext,
+    query: &OutboundQuery,
+    explanation: &mut OutboundExplanation,
+    report: &mut Diagnostics,
+) -> OutboundOutcome {
+    let view = &context.view;
+    let request = &query.request;
+    let port = request.port.unwrap_or_else(|| default_port(request.tls));
+    let redirected = view
+        .proxy
+        .transparent_proxying()
+        .is_some_and(|item| item.redirect_port_outbound != 0);
+    let name = context::hostname(query);
+    let hostname = find_hostname(view, &name);
+    let address = match (hostname, literal_address(&name)) {
+        (Some(hostname), _) => hostname.addresses.first().copied().map(IpAddr::V4),
+        (None, address) => address,
+    };
+    explanation.name = hostname
+        .and_then(|item| item.names.first())
+        .map(ToString::to_string);
+    let Some(address) = address else {
+        return unresolved_outcome(context, redirected, explanation);
+    };
+    explanation.address = Some(SocketAddr::new(address, port).to_string());
+
+    let dataplane = ResourceKey::of::<kinds::Dataplane>(&view.proxy.id.mesh, &view.proxy.id.name);
+    let configured = outbounds(&view.proxy, &dataplane, report);
+    let configured = configured.into_iter().find(|item| {
+        item.port == u32::from(port) && item.address.parse::<IpAddr>().is_ok_and(|ip| ip == address)
+    });
+    let address_text = address.to_string();
+    let entries = view.outbound.iter();
+    let mut entries = entries.flat_map(|client| client.hostnames.values());
+    let v4 = match address {
+        IpAddr::V4(v4) => Some(v4),
+        IpAddr::V6(v6) => view.vip_cidrs.to_v4(v6),
+    };
+    let by_address = entries.find(|item| item.addresses.iter().any(|ip| Some(*ip) == v4));
+    let tags = by_address.and_then(|item| Some(item.target(port)?.tags()));
+    let vip_outbound = tags
+        .as_ref()
+        .map(|tags| ServedOutbound::for_vip(&address_text, port, tags));
+    let Some(outbound) = configured.or(vip_outbound) else {
+        return no_listener_outcome(view, redirected, hostname, (address, port));
+    };
+    explanation.listener = Some(outbound.listener_name());
+    route_outcome(view, outbound, query, explanation, report)
+}
+
+/// Looks up a mesh hostname among those that the sidecar resolves for its application.
+fn find_hostname<'a>(view: &'a SidecarView, name: &str) -> Option<&'a VipOutbound> {
+    let client = view.outbound.as_ref()?;
+    let entry = client.hostnames.get(name).or_else(|| {
+        let mut names = client.hostnames.values();
+        names.find(|item| item.names.iter().any(|alias| **alias == *name))
+    });
+    entry.map(Arc::as_ref)
+}
+
+/// Returns the address of a host that needs no DNS lookup: `localhost` or an IP literal.
+fn literal_address(host: &str) -> Option<IpAddr> {
+    if host == "localhost" {
+        return Some(IpAddr::V4(Ipv4Addr::LOCALHOST));
+    }
+    let host = host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'))
+        .unwrap_or(host);
+    host.parse().ok()
+}
+
+/// Returns the outcome for a hostname that the sidecar does not resolve.
+fn unresolved_outcome(
+    context: &OutboundContext,
+    redirected: bool,
+    explanation: &mut OutboundExplanation,
+) -> OutboundOutcome {
+    let view = &context.view;
+    let reason = match &context.unresolved {
+        Some(_) if !redirected => {
+            explanation.notes.extend(outbound_port_notes(view));
+            "this is a mesh hostname, but the sidecar does not resolve it because its Dataplane has no transparentProxying; add networking.transparentProxying and run `torii install transparent-proxy` on the host, or connect to an outbound port of the sidecar"
+                .to_owned()
+        }
+        Some(unresolved) => unresolved.to_string(),
+        None => format!("mesh {} has no such hostname", view.mesh.name),
+    };
+    let is_blocked =
+        context.unresolved.is_some() || redirected && !is_passthrough_enabled(&view.mesh);
+    if is_blocked {
+        return OutboundOutcome::Refused { reason };
+    }
+    OutboundOutcome::Passthrough {
+        reason: format!("{reason}; the DNS query is forwarded to the upstream resolvers"),
+    }
+}
+
+/// Returns a note for each outbound port that the application can use instead of a hostname.
+fn outbound_port_notes(view: &SidecarView) -> impl Iterator<Item = String> {
+    let outbounds = view.proxy.outbounds().iter();
+    outbounds.map(|outbound| {
+        let address = match outbound.address.as_str() {
+            "" => "127.0.0.1",
+            address => address,
+        };
+        let service = outbound.tags.get(SERVICE).map_or("?", String::as_str);
+        format!("{address}:{} routes to service {service}", outbound.port)
+    })
+}
+
+/// Returns the outcome for an address and port that match no listener of the sidecar.
+fn no_listener_outcome(
+    view: &SidecarView,
+    redirected: bool,
+    hostname: Option<&VipOutbound>,
+    (address, port): (IpAddr, u16),
+) -> OutboundOutcome {
+    let refused = |reason: String| OutboundOutcome::Refused { reason };
+    if let Some(hostname) = hostname {
+        let ports = hostname.ports.iter();
+        let ports: Vec<_> = ports.map(|(port, _)| port.to_string()).collect();
+        return refused(format!(
+            "the hostname has no port {port}; use port {}",
+            ports.join(" or ")
+        ));
+    }
+    if redirected && view.vip_cidrs.contains(address) {
+        return refused("no mesh hostname uses this VIP and port".to_owned());
+    }
+    if redirected && !address.is_loopback() && !is_passthrough_enabled(&view.mesh) {
+        let mesh = &view.mesh.name;
+        return refused(format!(
+            "Mesh {mesh} has networking.outbound.passthrough: false, and this address is outside the mesh"
+        ));
+    }
+    OutboundOutcome::Passthrough {
+        reason: "no sidecar listener matches this address and port".to_owned(),
+    }
+}
+
+/// Returns the outcome for a connection that an outbound listener accepts.
+fn route_outcome(
+    view: &SidecarView,
+    outbound: ServedOutbound<'_>,
+    query: &OutboundQuery,
+    explanation: &mut OutboundExplanation,
+    report: &mut Diagnostics,
+) -> OutboundOutcome {
+    let refused = |reason: &str| OutboundOutcome::Refused {
+        reason: reason.to_owned(),
+    };
+    let tag_sets = view.proxy.tag_sets();
+    let Some(client) = OutboundResolver::new(view, &tag_sets) else {
+        return refused("the proxy has no outbounds");
+    };
+    let Some(target) = client.target(outbound, report) else {
+        return refused("the matching TrafficRoute has no usable destination");
+    };
+    let protocol = client.protocol(&target);
+    explanation.protocol = Some(protocol.as_str().to_owned());
+    if query.request.tls && protocol.is_http() {
+        return refused(
+            "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
+        );
+    }
+    let mut rules = target.rules.iter().filter(|_| protocol.is_http());
+    let rule = rules.find(|(rule, _)| rule::matches(rule, &query.request));
+    explanation.route = target.route.map(|route| match rule {
+        Some((rule, _)) => format!("{route}, {}", rule.source.field),
+        None => route.to_string(),
+    });
+    let destinations = rule.map_or(&target.default_destinations, |(_, destinations)| {
+        destinations
+    });
+    let total: f64 = destinations
+        .iter()
+        .map(|share| f64::from(share.weight))
+        .sum();
+    let backends = destinations.iter().map(|share| {
+        let trace = backend::share(&share.cluster, share.weight, total);
+        trace_endpoints(view, &client, share, trace, protocol.is_http(), report)
+    });
+    OutboundOutcome::Sent {
+        backends: backends.collect(),
+    }
+}
+
+/// Adds a destination's endpoints to its trace, and the reason if the request would fail.
+fn trace_endpoints(
+    view: &SidecarView,
+    client: &OutboundResolver<'_>,
+    share: &WeightedDestination,
+    trace: BackendTrace,
+    http: bool,
+    report: &mut Diagnostics,
+) -> BackendTrace {
+    let other_tags = share.destination.iter().filter(|(key, _)| *key != SERVICE);
+    let tags = other_tags.map(|(key, value)| format!("{key}={value}"));
+    let mesh = share.mesh.iter().map(|mesh| format!("kuma.io/mesh={mesh}"));
+    let problem = |reason: String| BackendProblem {
+        status: http.then_some(503),
+        reason,
+        response_edits: Vec::new(),
+    };
+    let trace = BackendTrace {
+        service: share.service().to_owned(),
+        tags: tags.chain(mesh).collect(),
+        ..trace
+    };
+    let Some((upstreams, info)) = client.destination_info(share) else {
+        let reason = "no outbound refers to that mesh, so its gateways are unknown".to_owned();
+        return BackendTrace {
+            problem: Some(problem(reason)),
+            ..trace
+        };
+    };
+    let spec = ClusterSpec {
+        name: &share.cluster,
+        destination: &share.destination,
+        info,
+        http,
+        policy_source: PolicySource::Outbound {
+            policies: client.policies,
+            service: share.service(),
+            balancer: None,
+        },
+    };
+    let Some((cluster, in_mesh)) = cluster::translate(upstreams, spec, report) else {
+        let reason = "the cluster is not served because of an error; see the notes".to_owned();
+        return BackendTrace {
+            problem: Some(problem(reason)),
+            ..trace
+        };
+    };
+    let endpoints: Vec<_> = backend::endpoints(&cluster, in_mesh.as_ref()).collect();
+    let empty_reason = in_mesh
+        .as_ref()
+        .and_then(|endpoints| endpoints.no_endpoints);
+    let reason = match (empty_reason, &share.mesh) {
+        (Some(_), Some(mesh)) => Some(format!(
+            "mesh {mesh} has no ready gateway with this service and a crossMesh listener with these tags"
+        )),
+        (Some(empty_reason), None) => Some(empty_reason.to_string()),
+        // Cross-mesh gateways accept all clients, and external services have no sidecar to enforce
+        // permissions.
+        (None, Some(_)) => None,
+        (None, None) if info.kind == UpstreamKind::External => None,
+        (None, None) => denial_reason(view, &endpoints),
+    };
+    BackendTrace {
+        endpoints: endpoints.len(),
+        addresses: endpoints
+            .into_iter()
+            .map(|endpoint| backend::endpoint_trace(endpoint, &upstreams.zone))
+            .collect(),
+        problem: reason.map(problem),
+        ..trace
+    }
+}
+
+/// Returns why the sidecars of all `endpoints` deny this proxy, or `None` if at least one allows
+/// it.
+fn denial_reason(view: &SidecarView, endpoints: &[&Endpoint]) -> Option<String> {
+    view.mesh.mtls()?;
+    let client_tags = view.proxy.tag_sets();
+    let denial = |tags: &CompactMap| {
+        let permission = policy::for_inbound(view.policies::<TrafficPermission>(), tags);
+        match permission {
+            None => {
+                Some("denied because no TrafficPermission applies to the destination".to_owned())
+            }
+            Some(permission) if policy::has_source(permission, &client_tags) => None,
+            Some(permission) => Some(format!(
+                "denied by {}, which applies to the destination and does not list this proxy as a source",
+                permission.key
+            )),
+        }
+    };
+    let denials: Option<Vec<_>> = endpoints
+        .iter()
+        .map(|endpoint| denial(&endpoint.tags))
+        .collect();
+    denials?.pop()
+}

@@ -1,0 +1,47 @@
+//! Matches regular expressions as Envoy does: against the entire string, byte by byte.
+
+use regex::bytes::RegexBuilder;
+
+use torii_resource::re2;
+
+/// Memory limit of a compiled pattern in bytes. Large enough for any pattern that RE2 accepts.
+const SIZE_LIMIT: usize = 64 << 20;
+
+/// Returns whether `pattern` matches all of `text`.
+///
+/// # Errors
+/// Returns an error if the pattern does not compile. Admission rejects the patterns that Envoy
+/// cannot compile.
+pub(crate) fn matches(pattern: &str, text: &str) -> Result<bool, String> {
+    let anchored = re2::to_anchored_regex(pattern)?;
+    let compiled = RegexBuilder::new(&anchored)
+        .size_limit(SIZE_LIMIT)
+        .build()
+        .map_err(|error| error.to_string())?;
+    Ok(compiled.is_match(re2::latin1(text).as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::matches;
+
+    #[test]
+    fn pattern_must_match_entire_text() {
+        for (pattern, text, expected) in [
+            ("/a.*", "/abc", true),
+            ("/a", "/abc", false),
+            ("^a$|b", "b", true),
+            ("^a$|b", "ab", false),
+            (".", "\n", false),
+            ("(?s).", "\n", true),
+            // `é` is two bytes, and RE2's character classes are ASCII-only.
+            ("..", "é", true),
+            (r"\w+", "é", false),
+            (r"\pL", "é", false),
+            ("é", "é", true),
+            ("(?i)ABC", "abc", true),
+        ] {
+            assert_eq!(matches(pattern, text), Ok(expected), "{pattern} {text}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Selects the gateway to explain and translates it. The gateway is a proxy by name, or any proxy
+//! of a MeshGateway, because they all route alike.
+
+use std::collections::BTreeMap;
+
+use torii_api_types::explain::{Explanation, GatewayRequest, GatewaySelector};
+use torii_mesh::{GatewayView, Index, ProxyId};
+use torii_translate::Translator;
+
+use crate::gateway::evaluate;
+
+/// Error returned when a selector does not identify exactly one gateway.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum GatewaySelectorError {
+    /// No gateway matches.
+    #[error(
+        "builtin gateway not found{0}; a MeshGateway must select a Dataplane with networking.gateway.type BUILTIN"
+    )]
+    NotFound(GatewaySelector),
+    /// Several MeshGateways match.
+    #[error("multiple gateways match; select one of {} with --gateway and --mesh", .0.join(", "))]
+    Ambiguous(Vec<String>),
+}
+
+/// Returns the view of the selected proxy. If several proxies of one MeshGateway match, returns
+/// the first by mesh and name.
+///
+/// # Errors
+/// Returns an error if no proxy matches, or if proxies of several MeshGateways match.
+pub fn select_gateway(
+    index: &Index,
+    selector: &GatewaySelector,
+) -> Result<GatewayView, GatewaySelectorError> {
+    let mut found: BTreeMap<String, GatewayView> = BTreeMap::new();
+    for id in index.proxies().filter(|id| matches_id(selector, id)) {
+        let Some(view) = index.view(id) else { continue };
+        let gateway = view.group.gateway.as_ref().map(|gateway| &gateway.key);
+        let expected = selector.gateway.as_ref();
+        if expected.is_some_and(|name| gateway.is_none_or(|key| key.name != *name)) {
+            continue;
+        }
+        let name = gateway.map(|key| format!("{}/{}", key.mesh, key.name));
+        // A proxy without a MeshGateway matches only if it is selected by name.
+        if let Some(name) = name.or_else(|| selector.proxy.clone()) {
+            found.entry(name).or_insert(view);
+        }
+    }
+    if found.len() > 1 {
+        return Err(GatewaySelectorError::Ambiguous(found.into_keys().collect()));
+    }
+    let view = found.into_values().next();
+    view.ok_or_else(|| GatewaySelectorError::NotFound(selector.clone()))
+}
+
+fn matches_id(selector: &GatewaySelector, id: &ProxyId) -> bool {
+    let field_matches = |expected: &Option<String>, actual: &str| {
+        expected.as_ref().is_none_or(|item| item == actual)
+    };
+    field_matches(&selector.mesh, &id.mesh) && field_matches(&selector.proxy, &id.name)
+}
+
+/// Explains how the gateway in `view` handles `request`.
+///
+/// The notes include the gateway's errors, except those of route tables and clusters that the
+/// request does not reach, and the warnings about its listeners.
+pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
+    let translation = Translator::default().translate(&view.group);
+    let gateway = &translation.gateway;
+    let (mut explanation, reached) = evaluate(gateway, request);
+    explanation.proxy = view.proxy.id.to_string();
+    let errors = translation.errors.iter().filter(|error| {
+        let name = error.xds_name.as_str();
+        let exists = gateway.route_tables.contains_key(name) || gateway.clusters.contains_key(name);
+        !exists || reached.contains(&name)
+    });
+    let notes = translation.notes.iter().filter(|note| {
+        gateway
+            .listeners
+            .iter()
+            .any(|listener| listener.name == note.xds_name)
+    });
+    explanation
+        .notes
+        .extend(errors.chain(notes).map(ToString::to_string));
+    explanation
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_mesh::Index;
+
+    use super::{GatewaySelector, GatewaySelectorError};
+    use crate::tests::resource;
+
+    fn index() -> Index {
+        let documents = [
+            ("proxy-b", "one"),
+            ("proxy-a", "one"),
+            ("other", "two"),
+            ("alone", "nothing"),
+        ];
+        let proxies = documents.map(|(name, service)| {
+            resource(&format!(
+                "{{type: Dataplane, name: {name}, networking: {{address: 127.0.0.1, gateway: {{type: BUILTIN, tags: \
+                 {{kuma.io/service: {service}}}}}}}}}"
+            ))
+        });
+        let gateways = ["one", "two"].map(|name| {
+            resource(&format!(
+                "{{type: MeshGateway, name: {name}, selectors: [{{match: {{kuma.io/service: {name}}}}}], conf: \
+                 {{listeners: [{{port: 80, protocol: HTTP}}]}}}}"
+            ))
+        });
+        let mut index = Index::new("");
+        let resources = proxies.into_iter().chain(gateways);
+        index.apply(resources.map(|item| (item.key.clone(), Some(item))));
+        index
+    }
+
+    fn select(
+        mesh: Option<&str>,
+        gateway: Option<&str>,
+        proxy: Option<&str>,
+    ) -> Result<String, GatewaySelectorError> {
+        let selector = GatewaySelector {
+            mesh: mesh.map(str::to_owned),
+            gateway: gateway.map(str::to_owned),
+            proxy: proxy.map(str::to_owned),
+        };
+        super::select_gateway(&index(), &selector).map(|view| view.proxy.id.name.clone())
+    }
+
+    #[test]
+    fn selects_by_gateway_or_proxy_name() {
+        assert_eq!(select(None, Some("one"), None).as_deref(), Ok("proxy-a"));
+        assert_eq!(select(None, None, Some("other")).as_deref(), Ok("other"));
+        assert_eq!(select(None, None, Some("alone")).as_deref(), Ok("alone"));
+    }
+
+    #[test]
+    fn no_match_and_ambiguous_match_are_errors() {
+        let ambiguous = select(None, None, None).unwrap_err().to_string();
+        assert!(
+            ambiguous.contains("default/one, default/two"),
+            "{ambiguous}"
+        );
+        for error in [
+            select(Some("other"), None, None),
+            select(None, Some("three"), None),
+            select(None, Some("two"), Some("proxy-a")),
+        ] {
+            assert!(
+                matches!(error, Err(GatewaySelectorError::NotFound(_))),
+                "{error:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Clusters: how a proxy connects to a destination.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use torii_resource::CompactMap;
+
+use crate::{Certificate, CircuitBreaker, Endpoint, HealthCheck, Source, Timeouts, is_default};
+
+/// A destination and the settings of connections to it.
+///
+/// A cluster has no source of its own, because many backends share it. Those backends, and the
+/// cluster's endpoints and settings, each have theirs.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Cluster {
+    /// Name of the service.
+    pub service: String,
+    /// The tags that select a subset of the service's endpoints.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tags: CompactMap,
+    /// The protocol of upstream connections.
+    pub protocol: Protocol,
+    /// How the endpoints are reached.
+    pub upstream: Upstream,
+    /// Timeouts of upstream connections.
+    pub timeouts: Timeouts,
+    /// Connection limits and passive health checking.
+    pub circuit_breaker: CircuitBreaker,
+    /// Active health checking.
+    #[serde(skip_serializing_if = "is_default")]
+    pub health_check: Option<HealthCheck>,
+    /// `None` means round robin.
+    #[serde(skip_serializing_if = "is_default")]
+    pub balancer: Option<Balancer>,
+}
+
+/// The protocol of upstream connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Protocol {
+    /// HTTP/1.1.
+    Http1,
+    /// HTTP/2 with prior knowledge, including gRPC.
+    Http2,
+    /// Opaque bytes.
+    Tcp,
+}
+
+/// How the endpoints of a cluster are reached.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Upstream {
+    /// Through other proxies. The endpoints are a separate node, because they change often.
+    Mesh {
+        /// `None` if the mesh has no mTLS.
+        #[serde(skip_serializing_if = "is_default")]
+        tls: Option<MeshTls>,
+        /// The Host header that the zone egress sets on requests to an external service.
+        #[serde(skip_serializing_if = "is_default")]
+        egress_host: Option<String>,
+    },
+    /// Directly, at addresses outside the mesh.
+    External {
+        /// Never empty.
+        endpoints: Vec<ExternalEndpoint>,
+        /// Whether hostnames may resolve to IPv6 addresses.
+        #[serde(skip_serializing_if = "is_default")]
+        ipv6: bool,
+    },
+}
+
+/// mTLS to another proxy (gateway-xds §4.6).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MeshTls {
+    /// The Mesh that enables mTLS.
+    pub source: Source,
+    /// The mesh whose identity the proxy presents (mesh-traffic §5.5).
+    pub own_mesh: Arc<str>,
+    /// The mesh whose CA signs the peer's certificate.
+    pub peer_mesh: Arc<str>,
+    /// The SPIFFE ID that the peer must have.
+    pub peer_id: String,
+    /// At most 255 bytes.
+    pub sni: String,
+}
+
+/// An endpoint outside the mesh. Its host may be a DNS name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ExternalEndpoint {
+    /// With TLS, its tags are unique in the cluster.
+    #[serde(flatten)]
+    pub endpoint: Endpoint,
+    /// `None` means plaintext.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tls: Option<OriginateTls>,
+}
+
+/// TLS to an endpoint outside the mesh (gateway-xds §4.7).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OriginateTls {
+    /// At most 255 bytes. If empty, no SNI is sent.
+    pub sni: String,
+    /// Whether the server may renegotiate the session.
+    #[serde(skip_serializing_if = "is_default")]
+    pub allow_renegotiation: bool,
+    /// If `None`, the server is not verified.
+    pub validation: Option<ServerValidation>,
+    /// The certificate that the proxy presents.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client_certificate: Option<Certificate>,
+}
+
+/// The requirements for a server's certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServerValidation {
+    /// The trusted CA certificates in PEM format.
+    pub ca: String,
+    /// The DNS name or IP address that the certificate must have. If `None`, any is accepted.
+    pub subject_name: Option<String>,
+}
+
+/// A load balancing algorithm other than round robin.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Balancer {
+    /// A random endpoint.
+    Random,
+    /// Maglev consistent hashing.
+    Maglev,
+    /// The least busy of several random endpoints.
+    LeastRequest {
+        /// At least 2. `None` means 2.
+        choice_count: Option<u32>,
+    },
+    /// Consistent hashing on a ring. `None` selects Envoy's default size.
+    RingHash {
+        /// The function that places endpoints on the ring.
+        hash_function: HashFunction,
+        /// From 1 to 8,388,608.
+        min_size: Option<u64>,
+        /// From `min_size` to 8,388,608.
+        max_size: Option<u64>,
+    },
+}
+
+/// The hash function of [`Balancer::RingHash`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HashFunction {
+    /// xxHash.
+    XxHash,
+    /// MurmurHash2.
+    MurmurHash2,
+}

@@ -1,0 +1,76 @@
+//! The endpoints of a cluster.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use torii_resource::CompactMap;
+use torii_resource::tags::ZONE;
+
+use crate::{Source, is_default};
+
+/// The endpoints of a cluster in the mesh.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Endpoints {
+    /// Sorted. Every host is an IP address.
+    pub endpoints: Vec<Endpoint>,
+    /// If set, endpoints in other zones get traffic only when those in this zone are unhealthy.
+    #[serde(skip_serializing_if = "is_default")]
+    pub preferred_zone: Option<Arc<str>>,
+    /// Why there are no endpoints, if there are none.
+    #[serde(skip_serializing_if = "is_default")]
+    pub no_endpoints: Option<NoEndpointsReason>,
+}
+
+/// An address that receives traffic. Ordered by host, then port.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Endpoint {
+    /// An IP address without brackets, or a DNS name.
+    pub host: String,
+    /// From 1 to 65535.
+    pub port: u32,
+    /// Relative to the weights of the other endpoints.
+    pub weight: u32,
+    /// Tags of the target instances. The address may be that of an ingress or egress in front of
+    /// them.
+    pub tags: CompactMap,
+    /// The resource that has the address.
+    pub source: Source,
+}
+
+impl Endpoint {
+    /// Returns the zone of the target instances.
+    pub fn zone(&self) -> Option<&str> {
+        self.tags.get(ZONE)
+    }
+}
+
+impl fmt::Display for Endpoint {
+    /// Writes `HOST:PORT`, with brackets around an IPv6 address.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port, .. } = self;
+        if host.contains(':') {
+            write!(f, "[{host}]:{port}")
+        } else {
+            write!(f, "{host}:{port}")
+        }
+    }
+}
+
+/// The reason why a destination has no endpoints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct NoEndpointsReason {
+    /// The message for the user.
+    pub reason: &'static str,
+    /// Whether the service has instances but none is ready, which is an outage. A service without
+    /// any instance may simply not be deployed yet.
+    pub down: bool,
+}
+
+impl fmt::Display for NoEndpointsReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.reason)
+    }
+}

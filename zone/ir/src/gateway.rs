@@ -1,0 +1,75 @@
+//! The root nodes of the IR: a group of gateway proxies, and one proxy of the group.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use serde::Serialize;
+
+use crate::{
+    AccessLog, Cluster, Collector, Endpoints, Listener, Patches, RateLimit, RouteTable, Secret,
+    SecretName, Source, Tracing, is_default,
+};
+
+/// The configuration that all proxies of a gateway group share.
+///
+/// Nodes refer to route tables, clusters, endpoints and secrets by name, so that a change to one of
+/// them leaves the nodes that use it unchanged.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Gateway {
+    /// The gateway resource, or `None` if none selects the proxies.
+    pub source: Option<Source>,
+    /// The mesh of the proxies.
+    pub mesh: Arc<str>,
+    /// The zone of the proxies, or empty if there are no zones.
+    #[serde(skip_serializing_if = "is_default")]
+    pub zone: Arc<str>,
+    /// The service name of the proxies.
+    pub service: Arc<str>,
+    /// In ascending port order.
+    pub listeners: Arc<[Listener]>,
+    /// The route table of each HTTP filter chain, by name.
+    pub route_tables: BTreeMap<Arc<str>, Arc<RouteTable>>,
+    /// The clusters that routes reference, by name. A cluster that cannot be served is missing,
+    /// and its requests fail with 500.
+    pub clusters: OrdMap<Arc<str>, Arc<Cluster>>,
+    /// The endpoints of each cluster in the mesh, by cluster name.
+    pub endpoints: OrdMap<Arc<str>, Arc<Endpoints>>,
+    /// Listener certificates and CA bundles.
+    #[serde(skip_serializing_if = "is_default")]
+    pub secrets: BTreeMap<SecretName, Arc<Secret>>,
+    /// Whether a listener or cluster presents the proxy's mesh identity.
+    #[serde(skip_serializing_if = "is_default")]
+    pub needs_identity: bool,
+    /// Every rate limit that a route of this gateway could have, oldest first. Listing unused ones
+    /// too lets a new route leave the token buckets of the others intact.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rate_limits: Vec<RateLimit>,
+    /// The collector that receives traces.
+    #[serde(skip_serializing_if = "is_default")]
+    pub collector: Option<Collector>,
+    /// Changes to the rendered Envoy resources.
+    #[serde(skip_serializing_if = "is_default")]
+    pub patches: Option<Patches>,
+}
+
+/// The settings that differ between the proxies of a gateway group.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Proxy {
+    /// The proxy's resource.
+    pub source: Source,
+    /// The addresses that each listener binds, primary first. If empty, no listener is served.
+    pub addresses: Vec<IpAddr>,
+    /// The access log of HTTP requests.
+    #[serde(skip_serializing_if = "is_default")]
+    pub http_log: Option<AccessLog>,
+    /// The access log of TCP connections.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tcp_log: Option<AccessLog>,
+    /// Tracing of HTTP requests.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tracing: Option<Tracing>,
+}

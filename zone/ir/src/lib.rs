@@ -1,0 +1,67 @@
+//! The intermediate representation (IR): what a proxy must do, independent of the API that asked
+//! for it and of the Envoy messages that implement it.
+//!
+//! `torii-translate` builds the IR from resources, `torii-render` turns it into xDS resources, and
+//! `torii-explain` evaluates requests against it. Import the crate as `use torii_ir as ir`.
+//!
+//! The IR is plain data. Policies are already selected and merged, and values that Envoy would
+//! reject are already removed, so rendering cannot fail. Large nodes are behind an `Arc` that stays
+//! the same while the node is unchanged, which lets the renderer skip them. Nodes carry the
+//! [`Source`] that they were translated from.
+//!
+//! The serialized form is what `torii translate --ir` prints. It never contains a private key, and
+//! it is not a stable API.
+//!
+//! Pure: no I/O, clock or randomness.
+
+mod cluster;
+mod diagnostics;
+mod endpoint;
+pub mod format;
+mod gateway;
+pub mod header;
+mod health;
+mod listener;
+pub mod name;
+mod outbound;
+mod patch;
+mod route;
+mod secret;
+mod source;
+mod telemetry;
+mod traffic;
+mod value;
+
+pub use torii_resource::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
+
+pub use cluster::{
+    Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, OriginateTls, Protocol,
+    ServerValidation, Upstream,
+};
+pub use diagnostics::{Diagnostic, DiagnosticLocation, Diagnostics};
+pub use endpoint::{Endpoint, Endpoints, NoEndpointsReason};
+pub use gateway::{Gateway, Proxy};
+pub use header::{HeaderAction, HeaderEdit, HeaderEdits};
+pub use health::{
+    CircuitBreaker, Detection, Detector, Detectors, FailurePercentage, HealthCheck, Limits,
+    OutlierDetection, Probe, ProbeRequest, SuccessRate,
+};
+pub use listener::{Chain, DownstreamTls, Listener, TcpRoute, Traffic};
+pub use outbound::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
+pub use patch::{
+    FilterOperation, Patch, PatchTarget, Patches, ResourceOperation, ResourceSelector,
+};
+pub use route::{
+    Action, Backend, Fallback, Forward, HostRewrite, Mirror, PathRewrite, Redirect, RedirectPort,
+    RedirectStatus, Route, RouteId, RouteTable, Rule, Target, VirtualHost, shadowed_routes,
+};
+pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};
+pub use source::{ResourceRef, Source, Sourced};
+pub use telemetry::{AccessLog, Collector, Tracing, TracingProvider};
+pub use traffic::{BackOff, Fault, FaultInjection, RateLimit, Retry, Timeouts, TrafficPolicy};
+pub use value::{Duration, Percentage};
+
+/// Returns whether a field has its default value, which the serialized form omits.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,78 @@
+//! Listeners and their filter chains.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use crate::{Backend, Duration, SecretName, Source, Sourced, is_default};
+
+/// A port of a gateway.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Listener {
+    /// The first valid listener with this port in the gateway resource.
+    pub source: Source,
+    /// Name of the Envoy listener.
+    pub name: String,
+    /// From 1 to 65535.
+    pub port: u32,
+    /// Maximum number of open connections.
+    #[serde(skip_serializing_if = "is_default")]
+    pub connection_limit: Option<u32>,
+    /// Most specific server name first. If empty, the port is not opened.
+    pub chains: Vec<Chain>,
+}
+
+/// The handling of the connections that have one server name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Chain {
+    /// The first listener that the chain serves.
+    pub source: Source,
+    /// The SNI that selects the chain: a hostname, `*.DOMAIN`, or `*` for any.
+    pub server_name: String,
+    /// The use of TLS between the client and the proxy.
+    pub tls: DownstreamTls,
+    /// Where the traffic goes.
+    pub traffic: Traffic,
+}
+
+/// The use of TLS on a filter chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DownstreamTls {
+    /// Plaintext, or bytes that the chain does not inspect.
+    None,
+    /// TLS that is passed through to the backend.
+    Passthrough,
+    /// TLS that is terminated with these certificates, of which there is at least one.
+    Terminate(Vec<SecretName>),
+    /// mTLS from the proxies of any mesh (gateway-xds §2.6).
+    Mesh,
+}
+
+/// The protocol and destination of a filter chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Traffic {
+    /// HTTP requests.
+    Http {
+        /// Key in [`Gateway::route_tables`](crate::Gateway::route_tables).
+        route_table: Arc<str>,
+    },
+    /// TCP connections.
+    Tcp(TcpRoute),
+}
+
+/// The backends and connection settings of a TCP proxy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TcpRoute {
+    /// Sorted by cluster name. Never empty, and no weight is zero.
+    pub backends: Vec<Backend>,
+    /// Maximum number of connection attempts, at least 1. `None` means one attempt.
+    #[serde(skip_serializing_if = "is_default")]
+    pub max_connect_attempts: Option<Sourced<u32>>,
+    /// Idle timeout of a connection. Zero disables it.
+    pub idle_timeout: Sourced<Duration>,
+}

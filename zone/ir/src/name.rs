@@ -1,0 +1,26 @@
+//! Names with a fixed meaning, and the parts of cluster names and hostnames.
+
+/// Hostname of the catch-all virtual host.
+pub const ANY_HOST: &str = "*";
+
+/// Cluster name of a backend that cannot be resolved. No such cluster exists, so Envoy responds
+/// with 500.
+pub const UNRESOLVED_CLUSTER: &str = "kuma.io/unresolved-backend";
+
+/// Name prefix of the clusters of tracing collectors.
+pub const COLLECTOR_PREFIX: &str = "tracing:";
+
+/// Returns the service of a cluster: the cluster name without its hash suffix.
+pub fn service_of_cluster(cluster: &str) -> &str {
+    let is_hex_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    match cluster.rsplit_once('-') {
+        Some((service, hash)) if hash.len() == 16 && hash.bytes().all(is_hex_digit) => service,
+        _ => cluster,
+    }
+}
+
+/// Removes the trailing dot of a fully qualified hostname. The dot disables DNS search domains but
+/// must not appear in SNI or the Host header.
+pub fn trim_trailing_dot(host: &str) -> &str {
+    host.strip_suffix('.').unwrap_or(host)
+}

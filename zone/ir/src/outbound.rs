@@ -1,0 +1,69 @@
+//! The HTTP rules of a sidecar's outbound.
+
+use serde::Serialize;
+
+use crate::{HeaderEdits, Source};
+
+/// The conditions and request changes of one rule. The first rule that matches applies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OutboundRule {
+    /// The rule in its policy.
+    pub source: Source,
+    /// `None` matches any path.
+    pub path: Option<StringMatch>,
+    /// `None` matches any method.
+    pub method: Option<StringMatch>,
+    /// Conditions by header name, all of which must hold.
+    pub headers: Vec<(String, StringMatch)>,
+    /// `None` keeps the path.
+    pub path_rewrite: Option<OutboundPathRewrite>,
+    /// `None` keeps the Host header, except toward external services.
+    pub host_rewrite: Option<OutboundHostRewrite>,
+    /// Edits of the request.
+    pub request: HeaderEdits,
+    /// Edits of the response.
+    pub response: HeaderEdits,
+}
+
+/// A condition on a string.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum StringMatch {
+    /// Equals this text.
+    Exact(String),
+    /// Starts with this text, regardless of path segments.
+    Prefix(String),
+    /// Matches this RE2 expression as a whole.
+    Regex(String),
+}
+
+/// A rewrite of the request path.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum OutboundPathRewrite {
+    /// Replaces the matched prefix.
+    Prefix(String),
+    /// Replaces every match of an RE2 expression.
+    Regex {
+        /// The expression.
+        pattern: String,
+        /// May refer to capture groups as `\1`.
+        substitution: String,
+    },
+}
+
+/// A rewrite of the Host header.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum OutboundHostRewrite {
+    /// Sets this value.
+    Literal(String),
+    /// Sets the request path, with every match of an RE2 expression replaced.
+    FromPath {
+        /// The expression.
+        pattern: String,
+        /// May refer to capture groups as `\1`.
+        substitution: String,
+    },
+}

@@ -1,0 +1,80 @@
+//! The link from an IR node back to what the user wrote.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Serialize, Serializer};
+
+use torii_resource::{Kind, ResourceKey};
+
+/// Identifies a resource. Unlike [`ResourceKey`], it is cloned without allocating.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ResourceRef {
+    /// Name of the kind, such as `MeshGatewayRoute`.
+    pub kind: &'static str,
+    /// Empty for kinds that do not belong to a mesh.
+    pub mesh: Arc<str>,
+    /// Name within the kind and mesh.
+    pub name: Arc<str>,
+}
+
+impl ResourceRef {
+    /// Refers to a resource of kind `K`.
+    pub fn of<K: Kind>(mesh: impl Into<Arc<str>>, name: impl Into<Arc<str>>) -> Self {
+        Self {
+            kind: K::DESCRIPTOR.name,
+            mesh: mesh.into(),
+            name: name.into(),
+        }
+    }
+
+    /// Refers to the resource with this key, which must be of kind `K`.
+    pub fn from_key<K: Kind>(key: &ResourceKey) -> Self {
+        Self::of::<K>(key.mesh.as_str(), key.name.as_str())
+    }
+
+    /// Returns the key of the resource.
+    pub fn key(&self) -> ResourceKey {
+        ResourceKey::new(self.kind, &self.mesh, &self.name)
+    }
+
+    /// Returns the source for a field of this resource.
+    pub fn field(&self, field: impl Into<Cow<'static, str>>) -> Source {
+        Source {
+            resource: self.clone(),
+            field: field.into(),
+        }
+    }
+}
+
+impl fmt::Display for ResourceRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.key().fmt(f)
+    }
+}
+
+impl Serialize for ResourceRef {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// The resource and field that a node was translated from.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Source {
+    /// The resource.
+    pub resource: ResourceRef,
+    /// Path of the field, such as `conf.http.rules[0].matches[1]`.
+    pub field: Cow<'static, str>,
+}
+
+/// A value and the policy field that set it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Sourced<T> {
+    /// The value.
+    pub value: T,
+    /// `None` if no policy sets the value, so that it is Torii's default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<Source>,
+}

@@ -1,0 +1,128 @@
+//! The final values of the policies that apply to requests.
+
+use serde::Serialize;
+
+use crate::{Duration, HeaderEdit, Percentage, Source, Sourced, is_default};
+
+/// The policies of a route that forwards requests.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TrafficPolicy {
+    /// Timeout from the end of a request to the end of its response. Zero disables it. `None` if no
+    /// backend is valid.
+    #[serde(skip_serializing_if = "is_default")]
+    pub request_timeout: Option<Sourced<Duration>>,
+    /// Idle timeout of a request. Zero disables it. `None` if no backend is valid.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stream_idle_timeout: Option<Sourced<Duration>>,
+    /// `None` if requests are not retried.
+    #[serde(skip_serializing_if = "is_default")]
+    pub retry: Option<Retry>,
+    /// `None` if requests are not limited.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rate_limit: Option<RateLimit>,
+    /// `None` if no fault is injected.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fault: Option<FaultInjection>,
+}
+
+/// Timeouts of upstream connections. Zero disables a timeout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Timeouts {
+    /// Timeout for establishing a connection. Never zero.
+    pub connect: Sourced<Duration>,
+    /// Idle timeout of an HTTP connection without active requests.
+    pub idle: Sourced<Duration>,
+    /// Maximum duration of an HTTP stream.
+    pub max_stream: Sourced<Duration>,
+}
+
+/// When and how a request is retried.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Retry {
+    /// The merged policies, most specific first.
+    pub sources: Vec<Source>,
+    /// Maximum number of retries, at least 1. `None` means 1.
+    #[serde(skip_serializing_if = "is_default")]
+    pub retries: Option<u32>,
+    /// The conditions, named as in Envoy's `retry_on`.
+    pub retry_on: Vec<String>,
+    /// Whether requests with one of the [`Self::SAFE_METHODS`] are also retried on
+    /// [`Self::SAFE_METHOD_CONDITION`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub safe_methods: bool,
+    /// The response statuses for the condition `retriable-status-codes`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub status_codes: Vec<u32>,
+    /// If not empty, only requests with these methods are retried.
+    #[serde(skip_serializing_if = "is_default")]
+    pub methods: Vec<String>,
+    /// Timeout of each attempt. Never zero.
+    #[serde(skip_serializing_if = "is_default")]
+    pub per_try_timeout: Option<Duration>,
+    /// `None` selects Envoy's default.
+    #[serde(skip_serializing_if = "is_default")]
+    pub back_off: Option<BackOff>,
+}
+
+impl Retry {
+    /// Read-only HTTP methods.
+    pub const SAFE_METHODS: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
+    /// The additional condition for safe methods: connection resets, 502, 503 and 504.
+    pub const SAFE_METHOD_CONDITION: &str = "gateway-error";
+}
+
+/// The exponential delay between attempts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct BackOff {
+    /// Never zero.
+    pub base: Duration,
+    /// At least `base`. `None` means ten times `base`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub max: Option<Duration>,
+}
+
+/// A token bucket that each proxy keeps for each route.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct RateLimit {
+    /// The policy.
+    pub source: Source,
+    /// Requests per interval, at least 1.
+    pub requests: u32,
+    /// At least 50 ms (gateway-xds §11.2).
+    pub interval: Duration,
+    /// Status of a rejected request, one that Envoy knows. `None` means 429.
+    #[serde(skip_serializing_if = "is_default")]
+    pub status: Option<u16>,
+    /// Headers of the response to a rejected request, at most 10.
+    #[serde(skip_serializing_if = "is_default")]
+    pub headers: Vec<HeaderEdit>,
+}
+
+/// The faults that a policy injects, of which there is at least one.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FaultInjection {
+    /// The policy.
+    pub source: Source,
+    /// Delays the request by a nonzero time.
+    #[serde(skip_serializing_if = "is_default")]
+    pub delay: Option<Fault<Duration>>,
+    /// Responds with a status from 200 to 599.
+    #[serde(skip_serializing_if = "is_default")]
+    pub abort: Option<Fault<u32>>,
+    /// Limits the response to a nonzero number of KiB per second.
+    #[serde(skip_serializing_if = "is_default")]
+    pub bandwidth_kbps: Option<Fault<u32>>,
+}
+
+/// A fault and the share of requests that it affects.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Fault<T> {
+    /// The delay, status or bandwidth.
+    pub value: T,
+    /// The share of requests.
+    pub percentage: Percentage,
+}

@@ -1,0 +1,182 @@
+//! Renders clusters (gateway-xds §4.1-§4.9).
+
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use torii_ir::{self as ir, ExternalEndpoint, Protocol, Upstream};
+use torii_proto::envoy::config::cluster::v3::{Cluster, UpstreamConnectionOptions};
+use torii_proto::envoy::config::cluster::v3::cluster::{
+    ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig,
+};
+use torii_proto::envoy::config::core::v3::{
+    Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions as Common, TcpKeepalive,
+};
+use torii_proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
+use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
+use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{
+    ExplicitHttpConfig, UpstreamProtocolOptions,
+};
+
+use crate::policy::{circuit_breaker, health_check, load_balancer};
+use crate::resource::XdsResource;
+use crate::tls::context;
+use crate::{endpoint, http, stats, wire};
+
+/// Buffer limit of a downstream or upstream connection, in bytes.
+pub(crate) const BUFFER_LIMIT: u32 = 32_768;
+/// HTTP/2 flow control window of a downstream or upstream stream, in bytes. Allows 10 MB/s at a
+/// round-trip time of 100 ms.
+pub(crate) const STREAM_WINDOW: u32 = 1_048_576;
+/// Maximum concurrent requests on one upstream HTTP/2 connection. Additional requests open another
+/// connection.
+const MAX_CONCURRENT_STREAMS: u32 = 100;
+/// Flow control window of an upstream HTTP/2 connection, in bytes. Many clients share the
+/// connection, and each one that stops reading its response holds a full stream window. The
+/// connection window covers all streams so that slow clients cannot block the others.
+const CONNECTION_WINDOW: u32 = MAX_CONCURRENT_STREAMS * STREAM_WINDOW;
+
+/// Field number of `Cluster.load_assignment`.
+const LOAD_ASSIGNMENT: u32 = 33;
+
+/// Renders a cluster. One in the mesh gets its endpoints over EDS, under the same name.
+pub(crate) fn render(name: &str, cluster: &ir::Cluster) -> XdsResource {
+    let mut message = base_cluster(name, cluster);
+    match &cluster.upstream {
+        Upstream::Mesh { tls, .. } => {
+            let eds = ClusterDiscoveryType::Type(DiscoveryType::Eds as i32);
+            message.cluster_discovery_type = Some(eds);
+            message.eds_cluster_config = Some(EdsClusterConfig {
+                eds_config: Some(wire::ads()),
+                ..EdsClusterConfig::default()
+            });
+            let tls = tls.as_ref().map(context::upstream_mesh);
+            let (socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
+            message.transport_socket = socket;
+            XdsResource::new(name, &message).with_secrets(secrets.unwrap_or_default())
+        }
+        Upstream::External { endpoints, ipv6 } => {
+            let body = encode_external(message, &cluster.service, endpoints, *ipv6);
+            XdsResource::from_body(name, body)
+        }
+    }
+}
+
+/// Encodes a cluster with inline endpoints, each with its own TLS settings.
+fn encode_external(
+    mut cluster: Cluster,
+    service: &str,
+    endpoints: &[ExternalEndpoint],
+    ipv6: bool,
+) -> Bytes {
+    let mut addresses: Vec<_> = endpoints
+        .iter()
+        .map(|external| &external.endpoint)
+        .collect();
+    addresses.sort_unstable();
+    let all_ip = addresses
+        .iter()
+        .all(|endpoint| endpoint.host.parse::<IpAddr>().is_ok());
+    // STRICT_DNS also accepts IP addresses, so it covers a mix of hostnames and addresses.
+    let discovery = if all_ip {
+        DiscoveryType::Static
+    } else {
+        DiscoveryType::StrictDns
+    };
+    cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(discovery as i32));
+    if !all_ip {
+        let family = if ipv6 {
+            DnsLookupFamily::Auto
+        } else {
+            DnsLookupFamily::V4Only
+        };
+        cluster.dns_lookup_family = family as i32;
+    }
+    let mut body = cluster.encode_to_vec();
+    wire::append(
+        &mut body,
+        LOAD_ASSIGNMENT,
+        &endpoint::encode_inline(service, &addresses),
+    );
+    for ExternalEndpoint { endpoint, tls } in endpoints {
+        if let Some(tls) = tls {
+            let socket = context::upstream_external(tls);
+            let metadata = endpoint::encode_metadata(endpoint);
+            let socket_match = context::socket_match(&endpoint.host, &metadata, &socket);
+            wire::append(&mut body, context::SOCKET_MATCHES_FIELD, &socket_match);
+        }
+    }
+    Bytes::from(body)
+}
+
+/// Builds the settings that all clusters share: stats name, protocol options and policies.
+fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
+    let stats_name = Some(stats::name(&cluster.service)).filter(|name| *name != cluster.service);
+    let mut message = Cluster {
+        name: name.to_owned(),
+        connect_timeout: Some(wire::duration(cluster.timeouts.connect.value)),
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
+        upstream_connection_options: Some(tcp_keepalive()),
+        alt_stat_name: stats_name.unwrap_or_default(),
+        ..Cluster::default()
+    };
+    if let Some(options) = protocol_options(cluster.protocol, &cluster.timeouts) {
+        // This map must have only one key. With more, `wire` would have to encode it to keep the
+        // order deterministic.
+        message.typed_extension_protocol_options.insert(
+            "envoy.extensions.upstreams.http.v3.HttpProtocolOptions".to_owned(),
+            wire::any(&options),
+        );
+    }
+    circuit_breaker::apply(&cluster.circuit_breaker, &mut message);
+    if let Some(check) = &cluster.health_check {
+        health_check::apply(check, cluster.protocol, &mut message);
+    }
+    if let Some(balancer) = &cluster.balancer {
+        load_balancer::apply(balancer, &mut message);
+    }
+    message
+}
+
+/// Returns the TCP keepalive options of upstream connections.
+///
+/// Firewalls and NAT gateways between zones silently drop idle connections, typically after 4 to 10
+/// minutes, and the next request would hang. The same happens if the upstream host has disappeared.
+pub(crate) fn tcp_keepalive() -> UpstreamConnectionOptions {
+    UpstreamConnectionOptions {
+        tcp_keepalive: Some(TcpKeepalive {
+            keepalive_time: wire::uint32(60),
+            keepalive_interval: wire::uint32(10),
+            keepalive_probes: wire::uint32(3),
+        }),
+        ..UpstreamConnectionOptions::default()
+    }
+}
+
+/// Returns the upstream HTTP options, or `None` if the protocol is not HTTP-based
+/// (gateway-xds §4.5).
+fn protocol_options(protocol: Protocol, timeouts: &ir::Timeouts) -> Option<HttpProtocolOptions> {
+    let config = match protocol {
+        Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
+        Protocol::Http2 => ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions {
+            max_concurrent_streams: wire::uint32(MAX_CONCURRENT_STREAMS),
+            initial_stream_window_size: wire::uint32(STREAM_WINDOW),
+            initial_connection_window_size: wire::uint32(CONNECTION_WINDOW),
+            ..Http2ProtocolOptions::default()
+        }),
+        Protocol::Tcp => return None,
+    };
+    Some(HttpProtocolOptions {
+        common_http_protocol_options: Some(Common {
+            max_stream_duration: timeouts.max_stream.value.nonzero().map(wire::duration),
+            ..http::upstream_options(Some(wire::duration(timeouts.idle.value)))
+        }),
+        upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
+            ExplicitHttpConfig {
+                protocol_config: Some(config),
+            },
+        )),
+        ..HttpProtocolOptions::default()
+    })
+}

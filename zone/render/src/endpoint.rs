@@ -1,0 +1,123 @@
+//! Encodes `ClusterLoadAssignment` messages (gateway-xds §4.7, §4.10).
+//!
+//! They are encoded field by field because endpoint metadata is a map with two keys, whose order
+//! must be deterministic (see `wire`).
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use torii_ir::{Endpoint, Endpoints, name};
+use torii_proto::envoy::config::core::v3::Locality;
+use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
+use torii_proto::envoy::config::endpoint::v3::{
+    ClusterLoadAssignment, Endpoint as EnvoyEndpoint, LbEndpoint, LocalityLbEndpoints,
+};
+use torii_proto::envoy::google::protobuf::value::Kind;
+use torii_resource::tags::SERVICE;
+
+use crate::resource::XdsResource;
+use crate::wire;
+
+/// Field number of `ClusterLoadAssignment.endpoints`.
+const ENDPOINTS: u32 = 2;
+/// Field number of `LocalityLbEndpoints.lb_endpoints`.
+const LB_ENDPOINTS: u32 = 2;
+/// Field number of `LbEndpoint.metadata`.
+const METADATA: u32 = 3;
+/// Field number of `Metadata.filter_metadata`.
+const FILTER_METADATA: u32 = 1;
+
+/// Encodes the metadata of an endpoint, which is its tags without the service tag.
+pub(crate) fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
+    let tags = endpoint.tags.iter().filter(|(key, _)| *key != SERVICE);
+    let fields: BTreeMap<&str, Kind> = tags
+        .map(|(key, value)| (key, Kind::StringValue(value.to_owned())))
+        .collect();
+    wire::encode_struct(&fields)
+}
+
+/// Renders the load assignment of a cluster, grouped by priority and locality and then ordered by
+/// address and port.
+///
+/// Without addresses, the assignment contains only the cluster name and Envoy responds with 503.
+pub(crate) fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
+    let preferred_zone = endpoints.preferred_zone.as_deref();
+    let mut groups: BTreeMap<(u32, Option<&str>), Vec<&Endpoint>> = BTreeMap::new();
+    for address in &endpoints.endpoints {
+        let zone = address.zone();
+        let remote = preferred_zone
+            .is_some_and(|preferred_zone| zone.is_some_and(|zone| zone != preferred_zone));
+        groups
+            .entry((u32::from(remote), zone))
+            .or_default()
+            .push(address);
+    }
+    let groups = groups
+        .into_iter()
+        .map(|((priority, zone), addresses)| encode_locality(priority, zone, &addresses));
+    XdsResource::from_body(cluster, Bytes::from(encode_assignment(cluster, groups)))
+}
+
+/// Encodes a load assignment without localities, for inlining in a cluster.
+pub(crate) fn encode_inline(name: &str, addresses: &[&Endpoint]) -> Vec<u8> {
+    encode_assignment(name, [encode_locality(0, None, addresses)].into_iter())
+}
+
+fn encode_assignment(name: &str, groups: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
+    let mut body = ClusterLoadAssignment {
+        cluster_name: name.to_owned(),
+        ..ClusterLoadAssignment::default()
+    }
+    .encode_to_vec();
+    for group in groups {
+        wire::append(&mut body, ENDPOINTS, &group);
+    }
+    body
+}
+
+fn encode_locality(priority: u32, zone: Option<&str>, addresses: &[&Endpoint]) -> Vec<u8> {
+    let mut group = LocalityLbEndpoints {
+        locality: zone.map(|zone| Locality {
+            zone: zone.to_owned(),
+            ..Locality::default()
+        }),
+        priority,
+        ..LocalityLbEndpoints::default()
+    }
+    .encode_to_vec();
+    for address in addresses {
+        wire::append(&mut group, LB_ENDPOINTS, &encode_lb_endpoint(address));
+    }
+    group
+}
+
+fn encode_lb_endpoint(address: &Endpoint) -> Vec<u8> {
+    // For automatic host rewrite, Envoy uses the address unless the endpoint has a hostname.
+    let hostname =
+        Some(name::trim_trailing_dot(&address.host)).filter(|trimmed| *trimmed != address.host);
+    let mut body = LbEndpoint {
+        load_balancing_weight: wire::uint32(address.weight),
+        host_identifier: Some(HostIdentifier::Endpoint(EnvoyEndpoint {
+            address: Some(wire::address(&address.host, address.port)),
+            hostname: hostname.unwrap_or_default().to_owned(),
+            ..EnvoyEndpoint::default()
+        })),
+        ..LbEndpoint::default()
+    }
+    .encode_to_vec();
+    let tags = encode_metadata(address);
+    if !tags.is_empty() {
+        let metadata = [
+            ("envoy.lb", tags.clone()),
+            ("envoy.transport_socket_match", tags),
+        ];
+        wire::append(
+            &mut body,
+            METADATA,
+            &wire::encode_map(FILTER_METADATA, metadata),
+        );
+    }
+    body
+}

@@ -1,0 +1,172 @@
+//! Encodes a route table, reusing the bytes of every virtual host and route whose `Arc` is
+//! unchanged.
+//!
+//! The cache holds those `Arc`s, so their addresses cannot be reused. It stores only offsets into
+//! the encoded table, so the bytes exist once.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use torii_ir::{self as ir, Action, Target};
+
+use crate::gateway::route::{self, HostContext};
+use crate::policy::retry;
+use crate::resource::XdsResource;
+use crate::wire;
+
+/// The most recently encoded version of one route table.
+#[derive(Debug, Default)]
+pub(super) struct EncodedTable {
+    table: Option<Arc<ir::RouteTable>>,
+    body: Bytes,
+    /// Keyed by domain.
+    hosts: BTreeMap<String, EncodedHost>,
+    /// Number of references from the routes to each cluster.
+    clusters: BTreeMap<Arc<str>, usize>,
+}
+
+/// A virtual host and where it is in the encoded table.
+#[derive(Debug)]
+struct EncodedHost {
+    host: Arc<ir::VirtualHost>,
+    /// The encoded `VirtualHost` message.
+    range: Range<usize>,
+    /// Where each route starts within the message, followed by the length of the message.
+    offsets: Vec<usize>,
+}
+
+impl EncodedTable {
+    /// Encodes a new version of the table. Returns `None` if it is the same `Arc` as the last one.
+    pub(super) fn update(
+        &mut self,
+        name: &str,
+        table: &Arc<ir::RouteTable>,
+    ) -> Option<XdsResource> {
+        match &self.table {
+            Some(last) if Arc::ptr_eq(last, table) => return None,
+            Some(last) if last.tags_header != table.tags_header => *self = Self::default(),
+            _ => {}
+        }
+        let mut previous = std::mem::take(&mut self.hosts);
+        let mut body = route::encode_config_head(name, &table.tags_header);
+        body.reserve(self.body.len());
+        let mut hosts = Vec::with_capacity(table.hosts.len());
+        for host in &table.hosts {
+            let (message, offsets) = match previous.remove(&host.domain) {
+                Some(old) if Arc::ptr_eq(&old.host, host) => {
+                    (self.body.slice(old.range), old.offsets)
+                }
+                old => self.encode_host(host, old.as_ref(), &table.tags_header),
+            };
+            wire::append(&mut body, route::VIRTUAL_HOSTS, &message);
+            let range = body.len() - message.len()..body.len();
+            hosts.push((
+                host.domain.clone(),
+                EncodedHost {
+                    host: host.clone(),
+                    range,
+                    offsets,
+                },
+            ));
+        }
+        for removed in previous.values() {
+            self.release(&removed.host.routes);
+        }
+        // The snapshots of all proxies hold these bytes, so spare capacity is not free.
+        body.shrink_to_fit();
+        self.body = Bytes::from(body);
+        self.hosts = hosts.into_iter().collect();
+        self.table = Some(table.clone());
+        let resource = XdsResource::from_body(name, self.body.clone());
+        Some(resource.with_clusters(self.clusters.keys().cloned()))
+    }
+
+    /// Encodes a virtual host whose previous version is `old`. Returns the message and its offsets.
+    fn encode_host(
+        &mut self,
+        host: &ir::VirtualHost,
+        old: Option<&EncodedHost>,
+        tags: &str,
+    ) -> (Bytes, Vec<usize>) {
+        let retry = host.common_retry.as_ref().map(retry::policy);
+        let context = HostContext {
+            tags,
+            retry: retry.as_ref(),
+        };
+        let (old_routes, old_offsets, old_message) = match old {
+            Some(old) if old.host.common_retry == host.common_retry => (
+                &*old.host.routes,
+                &*old.offsets,
+                self.body.slice(old.range.clone()),
+            ),
+            _ => {
+                self.release(old.map_or(&[], |old| &old.host.routes));
+                (&[][..], &[][..], Bytes::new())
+            }
+        };
+        let mut message = route::encode_host_head(host, context.retry);
+        message.reserve(old_message.len());
+        let mut offsets = Vec::with_capacity(host.routes.len() + 1);
+        // Both lists are in order of precedence, so one pass finds the routes that they share.
+        let mut next = 0;
+        for route in &host.routes {
+            let is_same = |index: usize| {
+                old_routes
+                    .get(index)
+                    .is_some_and(|old| Arc::ptr_eq(old, route))
+            };
+            while !is_same(next)
+                && old_routes
+                    .get(next)
+                    .is_some_and(|old| old.precedence(route).is_le())
+            {
+                self.release(&old_routes[next..=next]);
+                next += 1;
+            }
+            offsets.push(message.len());
+            if is_same(next) {
+                message.extend_from_slice(&old_message[old_offsets[next]..old_offsets[next + 1]]);
+                next += 1;
+            } else {
+                route::write(route, context, &mut message);
+                for cluster in clusters(route) {
+                    *self.clusters.entry(cluster.clone()).or_default() += 1;
+                }
+            }
+        }
+        self.release(&old_routes[next..]);
+        offsets.push(message.len());
+        (Bytes::from(message), offsets)
+    }
+
+    /// Removes the cluster references of routes that are no longer in the table.
+    fn release(&mut self, routes: &[Arc<ir::Route>]) {
+        for cluster in routes.iter().flat_map(|route| clusters(route)) {
+            if let Some(count) = self.clusters.get_mut(cluster) {
+                *count -= 1;
+                if *count == 0 {
+                    self.clusters.remove(cluster);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the clusters of a route's backends and mirrors.
+fn clusters(route: &ir::Route) -> impl Iterator<Item = &Arc<str>> {
+    let forward = match &route.rule.action {
+        Action::Forward(forward) => Some(forward),
+        Action::Redirect(_) => None,
+    };
+    let targets = forward.into_iter().flat_map(|forward| {
+        let backends = forward.backends.iter().map(|backend| &backend.target);
+        backends.chain(forward.mirrors.iter().map(|mirror| &mirror.target))
+    });
+    targets.filter_map(|target| match target {
+        Target::Mesh(cluster) | Target::External(cluster) => Some(cluster),
+        Target::Invalid => None,
+    })
+}

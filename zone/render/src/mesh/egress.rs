@@ -1,0 +1,101 @@
+//! Renders zone egress routes to external services (mesh-traffic §4.4). The egress terminates mesh
+//! mTLS, applies the mesh's permissions and rate limits for the service, and connects upstream as
+//! the ExternalService specifies.
+
+use std::sync::Arc;
+
+use torii_ir::Diagnostics;
+use torii_mesh::{EgressMesh, OutboundView, Protocol, ZoneProxy};
+use torii_proto::envoy::config::listener::v3::FilterChain;
+use torii_resource::policy;
+use torii_resource::tags::{SERVICE, Tags};
+use torii_translate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
+use torii_translate::upstream::cluster::{ClusterSpec, translate};
+use torii_translate::upstream::policies::{PolicySource, SidecarPolicies};
+
+use crate::mesh::inbound::listener::filter;
+use crate::mesh::inbound::model::{ServedInbound, Workload};
+use crate::mesh::inbound::{rbac, rules};
+use crate::mesh::ingress::listener::{name, sni_match};
+use crate::resource::XdsResource;
+use crate::tls::context;
+use crate::wire;
+
+/// The filter chain and cluster for one external destination.
+#[derive(Debug)]
+pub(crate) struct EgressRoute {
+    pub(crate) chain: FilterChain,
+    pub(crate) cluster: XdsResource,
+    /// Names of the SDS secrets that the chain references.
+    pub(crate) secrets: Vec<Arc<str>>,
+}
+
+/// Builds the route to the ExternalServices with the `destination` tags. Returns `None` if none has
+/// these tags, or if none can be reached as configured, which is reported in the diagnostics.
+pub(crate) fn build_egress_route(
+    proxy: &ZoneProxy,
+    (mesh, client): (&EgressMesh, &OutboundView),
+    destination: &Tags,
+    (server_name, cluster): (&str, &str),
+    report: &mut Diagnostics,
+) -> Option<EgressRoute> {
+    let matched =
+        ServiceInfo::lookup(&client.upstreams, destination).matching_externals(destination);
+    let tags = &Tags::from(&matched.first()?.tags);
+    let protocol = backend::external_protocol(&matched).unwrap_or(Protocol::Tcp);
+    let service = destination.get(SERVICE)?;
+    let spec = ClusterSpec {
+        name: cluster,
+        destination,
+        info: DestinationInfo {
+            kind: UpstreamKind::External,
+            protocol,
+        },
+        http: protocol.is_http(),
+        policy_source: PolicySource::Outbound {
+            policies: SidecarPolicies { client, proxy: &[] },
+            service,
+            balancer: None,
+        },
+    };
+    let (translated, _) = translate(&client.upstreams, spec, report)?;
+    let inbound = ServedInbound {
+        listener: name(proxy),
+        address: &proxy.address,
+        port: proxy.port,
+        transparent: false,
+        cluster: cluster.to_owned(),
+        workload: Workload {
+            address: &proxy.address,
+            port: proxy.port,
+            protocol,
+        },
+        external: true,
+        service,
+        tags,
+        probe: None,
+    };
+    let rules = rules::rules(&mesh.sidecar, None, &inbound, report);
+    // Every matching ExternalService must allow the client, because the load balancer may pick any
+    // of them.
+    let mut filters: Vec<_> = matched
+        .iter()
+        .map(|external| policy::for_inbound(mesh.sidecar.policies(), &external.tags))
+        .map(|permission| rbac::filter(&mesh.sidecar.mesh.name, cluster, permission))
+        .collect();
+    filters.dedup();
+    filters.push(filter(&inbound, &rules));
+    let tls = context::downstream_mesh(&mesh.sidecar.mesh.name);
+    let chain = FilterChain {
+        filter_chain_match: sni_match(&[server_name.to_owned()]),
+        filters,
+        transport_socket: Some(tls.socket),
+        transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS),
+        ..FilterChain::default()
+    };
+    Some(EgressRoute {
+        chain,
+        cluster: crate::cluster::render(cluster, &translated),
+        secrets: tls.secrets,
+    })
+}

@@ -1,0 +1,164 @@
+//! Renders the HTTP connection manager of an inbound, with inline routes (mesh-traffic §2.1).
+
+use torii_mesh::Protocol;
+use torii_proto::envoy::config::core::v3::HttpProtocolOptions;
+use torii_proto::envoy::config::route::v3::route::Action;
+use torii_proto::envoy::config::route::v3::route_action::{ClusterSpecifier, HostRewriteSpecifier};
+use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
+use torii_proto::envoy::config::route::v3::{
+    Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost,
+};
+use torii_proto::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
+use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
+use torii_proto::envoy::extensions::filters::http::router::v3::Router;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
+    ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails, UpgradeConfig,
+};
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpConnectionManager, HttpFilter,
+};
+use torii_proto::envoy::google::protobuf::{Any, BoolValue};
+
+use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
+use crate::mesh::inbound::cluster::IDLE_TIMEOUT_MILLIS;
+use crate::mesh::inbound::model::ServedInbound;
+use crate::mesh::inbound::rules::InboundPolicies;
+use crate::mesh::inbound::source;
+use crate::policy::{fault_injection, rate_limit, tracing};
+use crate::stats;
+use crate::wire;
+
+/// Fixed timeout that no policy changes (policies §7.2).
+const STREAM_IDLE_TIMEOUT_MILLIS: u32 = 3_600_000;
+
+/// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1),
+/// because the sidecar would otherwise reject them.
+pub(crate) fn manager(
+    inbound: &ServedInbound<'_>,
+    rules: &InboundPolicies,
+) -> HttpConnectionManager {
+    let client_cert_mode = if inbound.external {
+        ForwardClientCertDetails::Sanitize
+    } else {
+        ForwardClientCertDetails::SanitizeSet
+    };
+    HttpConnectionManager {
+        stat_prefix: stats::name(&inbound.cluster),
+        common_http_protocol_options: Some(HttpProtocolOptions {
+            idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
+            max_headers_count: wire::uint32(MAX_HEADER_COUNT),
+            ..HttpProtocolOptions::default()
+        }),
+        max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
+        http_protocol_options: Some(http1_options(address_as_host(inbound.address))),
+        stream_idle_timeout: wire::millis(STREAM_IDLE_TIMEOUT_MILLIS),
+        forward_client_cert_details: client_cert_mode as i32,
+        set_current_client_cert_details: (!inbound.external).then_some(
+            SetCurrentClientCertDetails {
+                uri: true,
+                ..SetCurrentClientCertDetails::default()
+            },
+        ),
+        tracing: rules.tracing.as_ref().map(tracing::tracing),
+        http_filters: filters(inbound.workload.protocol, rules),
+        route_specifier: Some(RouteSpecifier::RouteConfig(routes(inbound, rules))),
+        upgrade_configs: vec![UpgradeConfig {
+            upgrade_type: "websocket".to_owned(),
+            ..UpgradeConfig::default()
+        }],
+        ..HttpConnectionManager::default()
+    }
+}
+
+/// Returns the HTTP filters. The list stays the same when a policy is added or removed, because
+/// changing it would drain the listener's connections. The exception is a second or later
+/// FaultInjection, which needs its own filter because a virtual host can hold only one fault
+/// configuration.
+fn filters(protocol: Protocol, rules: &InboundPolicies) -> Vec<HttpFilter> {
+    let mut filters = Vec::new();
+    if protocol == Protocol::Grpc {
+        let stats = GrpcStats {
+            emit_filter_state: true,
+            ..GrpcStats::default()
+        };
+        filters.push(filter("envoy.filters.http.grpc_stats", wire::any(&stats)));
+    }
+    filters.push(fault_injection::filter());
+    let extra_faults = rules.faults.iter().skip(1).enumerate();
+    filters.extend(extra_faults.map(|(n, faults)| {
+        let name = format!("{}.{}", fault_injection::FILTER, n + 2);
+        filter(&name, wire::any(faults))
+    }));
+    // Has no effect except on routes that configure a token bucket.
+    let limit = LocalRateLimit {
+        stat_prefix: "rate_limit".to_owned(),
+        ..LocalRateLimit::default()
+    };
+    filters.push(filter(rate_limit::FILTER, wire::any(&limit)));
+    filters.push(filter(
+        "envoy.filters.http.router",
+        wire::any(&Router::default()),
+    ));
+    filters
+}
+
+fn filter(name: &str, config: Any) -> HttpFilter {
+    HttpFilter {
+        name: name.to_owned(),
+        config_type: Some(ConfigType::TypedConfig(config)),
+        ..HttpFilter::default()
+    }
+}
+
+/// Builds one route per rate limit, followed by a catch-all route. The tags header is removed after
+/// route matching, so the application does not see it.
+fn routes(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> RouteConfiguration {
+    let limited = rules.limits.iter().map(|limit| {
+        let mut route = route(inbound);
+        if let Some(matched) = &mut route.r#match {
+            matched.headers = vec![limit.sources.clone()];
+        }
+        // A single key encodes deterministically. With more keys, the map must be encoded by
+        // `wire`.
+        route
+            .typed_per_filter_config
+            .insert(rate_limit::FILTER.to_owned(), limit.bucket.clone());
+        route
+    });
+    let mut host = VirtualHost {
+        name: inbound.service.to_owned(),
+        domains: vec!["*".to_owned()],
+        routes: limited.chain([route(inbound)]).collect(),
+        ..VirtualHost::default()
+    };
+    // A single key, as above.
+    let faults = rules.faults.first().map(wire::any);
+    let faults = faults.map(|faults| (fault_injection::FILTER.to_owned(), faults));
+    host.typed_per_filter_config.extend(faults);
+    RouteConfiguration {
+        name: format!("inbound:{}", inbound.service),
+        virtual_hosts: vec![host],
+        request_headers_to_remove: vec![source::HEADER.to_owned()],
+        validate_clusters: Some(BoolValue { value: false }),
+        ..RouteConfiguration::default()
+    }
+}
+
+fn route(inbound: &ServedInbound<'_>) -> Route {
+    let auto_rewrite = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
+    Route {
+        r#match: Some(RouteMatch {
+            path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
+            ..RouteMatch::default()
+        }),
+        action: Some(Action::Route(RouteAction {
+            cluster_specifier: Some(ClusterSpecifier::Cluster(inbound.cluster.clone())),
+            host_rewrite_specifier: inbound.external.then_some(auto_rewrite),
+            // No timeout here, because the client's proxy sets one.
+            timeout: wire::millis(0),
+            ..RouteAction::default()
+        })),
+        ..Route::default()
+    }
+}

@@ -1,0 +1,195 @@
+//! Resolves the inbounds of a Dataplane to addresses, names and protocols. Invalid inbounds are
+//! reported and omitted.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_mesh::Protocol;
+use torii_proto::kuma::mesh::v1alpha1::Mesh;
+use torii_proto::kuma::mesh::v1alpha1::certificate_authority_backend::Mode;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound as Spec;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::ServiceProbe;
+use torii_resource::ResourceKey;
+use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
+use torii_translate::outbound::inbound_has_listener;
+
+/// The mTLS mode of inbound connections (mesh-traffic §1.9).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MtlsMode {
+    /// The mesh has no mTLS.
+    Off,
+    /// Accepts only mTLS from proxies of the mesh.
+    Strict,
+    /// Accepts mTLS from proxies of the mesh and plaintext from any client.
+    Permissive,
+}
+
+impl MtlsMode {
+    pub(crate) fn for_mesh(mesh: &Mesh) -> Self {
+        let enabled = mesh.mtls.as_ref().and_then(|mtls| {
+            mtls.backends
+                .iter()
+                .find(|backend| !backend.name.is_empty() && backend.name == mtls.enabled_backend)
+        });
+        match enabled.map(|backend| backend.mode()) {
+            None => Self::Off,
+            Some(Mode::Strict) => Self::Strict,
+            Some(Mode::Permissive) => Self::Permissive,
+        }
+    }
+}
+
+/// A validated inbound.
+#[derive(Debug)]
+pub(crate) struct ServedInbound<'a> {
+    /// Name of the Envoy listener.
+    pub(crate) listener: String,
+    /// Address that the listener binds.
+    pub(crate) address: &'a str,
+    pub(crate) port: u32,
+    /// Whether connections reach the listener through transparent proxy redirection.
+    pub(crate) transparent: bool,
+    /// Name of the Envoy cluster.
+    pub(crate) cluster: String,
+    pub(crate) workload: Workload<'a>,
+    /// Whether the upstream is an external service. If so, the Host header is rewritten to its
+    /// hostname and the client's identity is not forwarded.
+    pub(crate) external: bool,
+    pub(crate) service: &'a str,
+    pub(crate) tags: &'a Tags,
+    /// Health probe of the application, if configured.
+    pub(crate) probe: Option<&'a ServiceProbe>,
+}
+
+/// The application that an inbound forwards to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Workload<'a> {
+    pub(crate) address: &'a str,
+    pub(crate) port: u32,
+    /// Unknown protocols are treated as TCP.
+    pub(crate) protocol: Protocol,
+}
+
+/// Returns the valid inbounds of a Dataplane in document order.
+pub(crate) fn inbounds<'a>(
+    networking: &'a Networking,
+    dataplane: &ResourceKey,
+    report: &mut Diagnostics,
+) -> Vec<ServedInbound<'a>> {
+    let transparent = networking
+        .transparent_proxying
+        .as_ref()
+        .is_some_and(|proxying| {
+            proxying.redirect_port_inbound != 0 && proxying.redirect_port_outbound != 0
+        });
+    let mut listeners: BTreeMap<String, (Workload<'a>, &'a str)> = BTreeMap::new();
+    let mut clusters: BTreeMap<String, Workload<'a>> = BTreeMap::new();
+    let mut served = Vec::new();
+    for (index, spec) in networking.inbound.iter().enumerate() {
+        if !inbound_has_listener(spec) {
+            continue;
+        }
+        let mut inbound = resolve_inbound(spec, networking, transparent);
+        let first = listeners.get(&inbound.listener).copied();
+        let error = validate(&inbound).or_else(|| {
+            let reason = "an earlier inbound has the same address and port: remove one of them";
+            let (workload, _) = first?;
+            (workload != inbound.workload).then(|| ("port", reason.to_owned()))
+        });
+        let location = DiagnosticLocation {
+            xds_name: &inbound.listener,
+            resource: dataplane,
+        };
+        if let Some((field, reason)) = error {
+            report.error(
+                location,
+                format!("networking.inbound[{index}].{field}"),
+                reason,
+            );
+            continue;
+        }
+        if let Some((_, service)) = first {
+            // This happens when two Kubernetes Services target the same port of a pod.
+            let reason = format!(
+                "an earlier inbound has the same address, port and application, so the policies of service '{service}' apply to this traffic"
+            );
+            report.note(
+                location,
+                format!("networking.inbound[{index}].port"),
+                reason,
+            );
+            continue;
+        }
+        listeners.insert(
+            inbound.listener.clone(),
+            (inbound.workload, inbound.service),
+        );
+        let existing = clusters
+            .entry(inbound.cluster.clone())
+            .or_insert(inbound.workload);
+        if *existing != inbound.workload {
+            // Same port with a different address or protocol. Kuma would route to only one of them.
+            inbound.cluster = format!("{}-{index}", inbound.cluster);
+        }
+        served.push(inbound);
+    }
+    served
+}
+
+fn resolve_inbound<'a>(
+    spec: &'a Spec,
+    networking: &'a Networking,
+    transparent: bool,
+) -> ServedInbound<'a> {
+    let or_default =
+        |value: &'a str, fallback: &'a str| if value.is_empty() { fallback } else { value };
+    let address = or_default(&spec.address, &networking.address);
+    let port = match spec.service_port {
+        0 => spec.port,
+        port => port,
+    };
+    let protocol = spec.tags.get(PROTOCOL).unwrap_or(&spec.protocol);
+    ServedInbound {
+        listener: listener_name(address, spec.port),
+        address,
+        port: spec.port,
+        transparent,
+        cluster: format!("localhost:{port}"),
+        workload: Workload {
+            address: or_default(&spec.service_address, address),
+            port,
+            protocol: Protocol::parse(protocol).unwrap_or(Protocol::Tcp),
+        },
+        external: false,
+        service: spec.tags.get(SERVICE).map_or("", String::as_str),
+        tags: &spec.tags,
+        probe: spec.service_probe.as_ref(),
+    }
+}
+
+fn listener_name(address: &str, port: u32) -> String {
+    if address.contains(':') {
+        format!("inbound:[{address}]:{port}")
+    } else {
+        format!("inbound:{address}:{port}")
+    }
+}
+
+/// Returns the field and reason if Envoy would reject the inbound.
+fn validate(inbound: &ServedInbound<'_>) -> Option<(&'static str, String)> {
+    let port = |field, port: u32| {
+        let is_valid = (1..=65_535).contains(&port);
+        (!is_valid).then(|| (field, format!("{port} is not a valid port: use 1 to 65535")))
+    };
+    if inbound.service.is_empty() {
+        let reason = format!("missing required tag {SERVICE}");
+        return Some(("tags", reason));
+    }
+    if inbound.address.parse::<IpAddr>().is_err() {
+        let reason = format!("cannot listen on '{}': use an IP address", inbound.address);
+        return Some(("address", reason));
+    }
+    port("port", inbound.port).or_else(|| port("servicePort", inbound.workload.port))
+}

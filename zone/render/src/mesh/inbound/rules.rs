@@ -1,0 +1,94 @@
+//! Collects the RateLimits and FaultInjections of an inbound. Each applies only to requests from
+//! its sources (policies §4.3, §4.6).
+
+use torii_ir::Tracing;
+use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_mesh::SidecarView;
+use torii_proto::envoy::config::route::v3::HeaderMatcher;
+use torii_proto::envoy::extensions::filters::http::fault::v3::HttpFault;
+use torii_proto::envoy::google::protobuf::Any;
+use torii_resource::kind::Kind;
+use torii_resource::kinds::{FaultInjection, RateLimit};
+use torii_resource::policy::{Policy, all_for_inbound};
+use torii_translate::policy as translate;
+use torii_translate::policy::tracing::Tracer;
+
+use crate::mesh::inbound::model::ServedInbound;
+use crate::mesh::inbound::source;
+use crate::policy::{fault_injection, rate_limit};
+use crate::wire;
+
+/// Per-request policies of an HTTP inbound.
+#[derive(Debug, Default)]
+pub(crate) struct InboundPolicies {
+    /// Faults to inject. Every entry that matches a request applies.
+    pub(crate) faults: Vec<HttpFault>,
+    /// Rate limits, one route each. The first entry that matches a request applies.
+    pub(crate) limits: Vec<SourceRateLimit>,
+    /// Tracing settings, if tracing is enabled.
+    pub(crate) tracing: Option<Tracing>,
+}
+
+/// A rate limit for requests from a set of sources.
+#[derive(Debug)]
+pub(crate) struct SourceRateLimit {
+    pub(crate) sources: HeaderMatcher,
+    /// Per-route configuration of the rate limit filter.
+    pub(crate) bucket: Any,
+}
+
+/// Collects the policies of an inbound. A policy that Envoy would reject is reported and omitted.
+pub(crate) fn rules(
+    view: &SidecarView,
+    tracer: Option<Tracer<'_>>,
+    inbound: &ServedInbound<'_>,
+    report: &mut Diagnostics,
+) -> InboundPolicies {
+    let tracer = tracer.filter(|_| inbound.workload.protocol.is_http());
+    let mut rules = InboundPolicies {
+        tracing: tracer.and_then(|tracer| tracer.settings(inbound.service, "INBOUND")),
+        ..InboundPolicies::default()
+    };
+    for policy in all_for_inbound::<FaultInjection>(view.policies(), inbound.tags) {
+        let Some(sources) = source::matcher(&policy.spec.sources) else {
+            continue;
+        };
+        match translate::fault_injection::translate(policy) {
+            Ok(Some(faults)) => rules.faults.push(HttpFault {
+                headers: vec![sources],
+                ..fault_injection::config(&faults)
+            }),
+            Ok(None) => {}
+            Err(reason) => report_invalid(policy, inbound, &reason, report),
+        }
+    }
+    for policy in all_for_inbound::<RateLimit>(view.policies(), inbound.tags) {
+        let Some(sources) = source::matcher(&policy.spec.sources) else {
+            continue;
+        };
+        match translate::rate_limit::translate(policy) {
+            Ok(Some(limit)) => rules.limits.push(SourceRateLimit {
+                sources,
+                bucket: wire::any(&rate_limit::config(&limit)),
+            }),
+            Ok(None) => {}
+            Err(reason) => report_invalid(policy, inbound, &reason, report),
+        }
+    }
+    rules
+}
+
+/// Reports an invalid policy. `reason` has the form `FIELD: MESSAGE`.
+fn report_invalid<K: Kind>(
+    policy: &Policy<K>,
+    inbound: &ServedInbound<'_>,
+    reason: &str,
+    report: &mut Diagnostics,
+) {
+    let (field, reason) = reason.split_once(": ").unwrap_or(("conf", reason));
+    let location = DiagnosticLocation {
+        xds_name: &inbound.listener,
+        resource: &policy.key,
+    };
+    report.error(location, field, reason);
+}

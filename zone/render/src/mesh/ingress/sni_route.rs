@@ -1,0 +1,201 @@
+//! Maps server names (SNI) to the endpoints that a zone ingress forwards to.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_ir::{self as ir, ResourceRef};
+use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_mesh::{Endpoint, ExportedMesh, ExportedService, IngressView};
+use torii_resource::tags::{SERVICE, Tags, match_rank};
+use torii_resource::{CompactMap, kinds};
+use torii_translate::upstream::name;
+use torii_translate::upstream::resolve::{EndpointValidator, egress_endpoints};
+use torii_translate::upstream::sni::{port_server_names, sni};
+
+/// A set of server names and the endpoints that they route to.
+#[derive(Debug)]
+pub(crate) struct SniRoute {
+    /// Lowercase, as Envoy compares them.
+    pub(crate) server_names: Vec<String>,
+    /// Name of the cluster.
+    pub(crate) cluster: String,
+    pub(crate) endpoints: ir::Endpoints,
+}
+
+/// The server names in use on a listener, each with its cluster. A name can be used only once.
+#[derive(Debug)]
+pub(crate) struct ServerNames<'a> {
+    clusters_by_name: BTreeMap<String, String>,
+    /// The listener and the proxy's resource, for diagnostics.
+    location: DiagnosticLocation<'a>,
+}
+
+impl<'a> ServerNames<'a> {
+    pub(crate) fn new(location: DiagnosticLocation<'a>) -> Self {
+        Self {
+            clusters_by_name: BTreeMap::new(),
+            location,
+        }
+    }
+
+    /// Registers the server name that clients use for a service's endpoints with `tags`. Returns
+    /// the lowercase server name and the cluster name, or reports an error and returns `None` if
+    /// the name is invalid or in use.
+    pub(crate) fn register(
+        &mut self,
+        mesh: &str,
+        service: &str,
+        tags: &Tags,
+        report: &mut Diagnostics,
+    ) -> Option<(String, String)> {
+        let mut destination = tags.clone();
+        destination.insert(SERVICE.to_owned(), service.to_owned());
+        let service_cluster = name::cluster(service, &destination, &Tags::new());
+        let cluster = format!("{mesh}:{service_cluster}");
+        let name = sni(service, tags, mesh);
+        let name = name.map_err(|reason| format!("{cluster}: {reason}"));
+        let name = name.and_then(|name| self.claim(&name, &cluster));
+        match name {
+            Ok(name) => Some((name, cluster)),
+            Err(reason) => {
+                report.error(self.location, "networking", reason);
+                None
+            }
+        }
+    }
+
+    /// Registers and returns the lowercase server name, unless it is invalid or another cluster
+    /// uses it.
+    fn claim(&mut self, name: &str, cluster: &str) -> Result<String, String> {
+        if name.contains('*') {
+            // Envoy would reject the listener.
+            return Err(format!(
+                "{cluster}: a server name cannot contain '*'; rename the service or its tags"
+            ));
+        }
+        let name = name.to_lowercase();
+        if let Some(existing) = self.clusters_by_name.get(&name) {
+            return Err(format!(
+                "{existing} and {cluster} have the same server name, which is case-insensitive, so only the first is reachable; rename one of the services"
+            ));
+        }
+        self.clusters_by_name
+            .insert(name.clone(), cluster.to_owned());
+        Ok(name)
+    }
+
+    /// Registers generated server names for a cluster and returns those that were available.
+    pub(crate) fn register_all(&mut self, names: Vec<String>, cluster: &str) -> Vec<String> {
+        let names = names.into_iter();
+        names
+            .filter_map(|name| self.claim(&name, cluster).ok())
+            .collect()
+    }
+}
+
+/// Returns the SNI routes of an ingress.
+pub(crate) fn sni_routes(
+    view: &IngressView,
+    listener: &str,
+    report: &mut Diagnostics,
+) -> Vec<SniRoute> {
+    let key = view.proxy.id.key();
+    let mut names = ServerNames::new(DiagnosticLocation {
+        xds_name: listener,
+        resource: &key,
+    });
+    let mut routes = Vec::new();
+    for mesh in view.meshes.iter().filter(|mesh| mesh.mtls) {
+        for service in &mesh.services {
+            for subset in &service.subsets {
+                let registered = names.register(&mesh.name, &service.name, subset, report);
+                let Some((server_name, cluster)) = registered else {
+                    continue;
+                };
+                let addresses = subset_addresses(view, mesh, (service, subset), &cluster, report);
+                routes.push(SniRoute {
+                    server_names: vec![server_name],
+                    cluster,
+                    endpoints: to_endpoints(addresses),
+                });
+            }
+        }
+        for port in &mesh.ports {
+            let kind = if port.multi_zone { "mzms" } else { "ms" };
+            let name = match &port.namespace {
+                Some(namespace) => format!("{}.{namespace}", port.name),
+                None => port.name.clone(),
+            };
+            let cluster = format!("{}:{name}.{}.{kind}", mesh.name, port.port);
+            let server_names =
+                names.register_all(port_server_names(&mesh.name, &view.zone, port), &cluster);
+            if server_names.is_empty() {
+                continue;
+            }
+            let addresses = usable_addresses(view, mesh, port.endpoints.iter(), &cluster, report);
+            routes.push(SniRoute {
+                server_names,
+                cluster,
+                endpoints: to_endpoints(addresses),
+            });
+        }
+    }
+    routes
+}
+
+fn subset_addresses(
+    view: &IngressView,
+    mesh: &ExportedMesh,
+    (service, subset): (&ExportedService, &Tags),
+    cluster: &str,
+    report: &mut Diagnostics,
+) -> Vec<ir::Endpoint> {
+    let endpoints = service.endpoints();
+    let matching = endpoints.filter(|endpoint| match_rank(subset, &endpoint.tags).is_some());
+    let mut addresses = usable_addresses(view, mesh, matching, cluster, report);
+    // External services are reached through an egress, which terminates mTLS.
+    let mut external = service.external.iter();
+    if external.any(|tags| match_rank(subset, tags).is_some()) {
+        addresses.extend(egress_endpoints(&view.egresses, &CompactMap::default()));
+    }
+    addresses
+}
+
+/// Returns the addresses of `endpoints`. Unusable addresses are reported and omitted.
+fn usable_addresses<'a>(
+    view: &IngressView,
+    mesh: &ExportedMesh,
+    endpoints: impl Iterator<Item = &'a Arc<Endpoint>>,
+    cluster: &str,
+    report: &mut Diagnostics,
+) -> Vec<ir::Endpoint> {
+    let validator = EndpointValidator {
+        local_addresses: &view.local_addresses,
+        cluster,
+    };
+    let addresses = endpoints.filter_map(|endpoint| {
+        let host = view.hosts.get(endpoint.address.as_str());
+        let dataplane =
+            ResourceRef::of::<kinds::Dataplane>(mesh.name.clone(), endpoint.dataplane.clone());
+        let endpoint = ir::Endpoint {
+            host: host.map_or(&*endpoint.address, |host| host).to_owned(),
+            port: endpoint.port,
+            weight: 1,
+            // An ingress needs only the address.
+            tags: CompactMap::default(),
+            source: dataplane.field("networking.address"),
+        };
+        validator.check(endpoint, "networking.inbound", report)
+    });
+    addresses.collect()
+}
+
+/// Sorts the endpoints and keeps one for each address.
+fn to_endpoints(mut endpoints: Vec<ir::Endpoint>) -> ir::Endpoints {
+    endpoints.sort_unstable();
+    endpoints.dedup_by(|next, kept| (&next.host, next.port) == (&kept.host, kept.port));
+    ir::Endpoints {
+        endpoints,
+        ..ir::Endpoints::default()
+    }
+}

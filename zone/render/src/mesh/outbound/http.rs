@@ -1,0 +1,261 @@
+//! Renders the HTTP connection manager of an outbound, with inline routes (mesh-traffic §2.3,
+//! policies §4.9).
+
+use torii_ir::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
+use torii_mesh::Protocol;
+use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
+use torii_proto::envoy::config::core::v3::HttpProtocolOptions;
+use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
+use torii_proto::envoy::config::route::v3::route::Action;
+use torii_proto::envoy::config::route::v3::route_action::{ClusterSpecifier, HostRewriteSpecifier};
+use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
+use torii_proto::envoy::config::route::v3::weighted_cluster::ClusterWeight;
+use torii_proto::envoy::config::route::v3::{
+    HeaderMatcher, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, WeightedCluster,
+};
+use torii_proto::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
+use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
+use torii_proto::envoy::extensions::filters::http::router::v3::Router;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
+    RouteSpecifier, UpgradeConfig,
+};
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpConnectionManager, HttpFilter,
+};
+use torii_proto::envoy::google::protobuf::{Any, BoolValue};
+use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use torii_proto::envoy::r#type::matcher::v3::{RegexMatchAndSubstitute, StringMatcher};
+use torii_translate::outbound::ServedOutbound;
+use torii_translate::outbound::{OutboundTarget, WeightedDestination};
+
+use crate::gateway::route_match;
+use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
+use crate::mesh::inbound::source;
+use crate::mesh::outbound::listener::OutboundSettings;
+use crate::policy::{access_log, rate_limit, retry, tracing};
+use crate::{header, stats, wire};
+
+/// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1).
+pub(crate) fn manager(
+    outbound: ServedOutbound<'_>,
+    target: &OutboundTarget<'_>,
+    settings: &OutboundSettings<'_>,
+) -> HttpConnectionManager {
+    HttpConnectionManager {
+        stat_prefix: stats::name(outbound.service),
+        common_http_protocol_options: Some(HttpProtocolOptions {
+            idle_timeout: Some(wire::duration(settings.timeouts.upstream.idle.value)),
+            max_headers_count: wire::uint32(MAX_HEADER_COUNT),
+            ..HttpProtocolOptions::default()
+        }),
+        max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
+        http_protocol_options: Some(http1_options(address_as_host(outbound.address))),
+        access_log: settings.log.iter().map(access_log::logger).collect(),
+        tracing: settings.tracing.as_ref().map(tracing::tracing),
+        http_filters: filters(settings),
+        route_specifier: Some(RouteSpecifier::RouteConfig(routes(
+            outbound, target, settings,
+        ))),
+        upgrade_configs: vec![UpgradeConfig {
+            upgrade_type: "websocket".to_owned(),
+            ..UpgradeConfig::default()
+        }],
+        ..HttpConnectionManager::default()
+    }
+}
+
+fn filters(settings: &OutboundSettings<'_>) -> Vec<HttpFilter> {
+    let filter = |name: &str, config: Any| HttpFilter {
+        name: name.to_owned(),
+        config_type: Some(ConfigType::TypedConfig(config)),
+        ..HttpFilter::default()
+    };
+    let stats = (settings.protocol == Protocol::Grpc).then(|| {
+        let stats = GrpcStats {
+            emit_filter_state: true,
+            ..GrpcStats::default()
+        };
+        filter("envoy.filters.http.grpc_stats", wire::any(&stats))
+    });
+    // Present wherever a RateLimit could apply, because adding the filter later would drain the
+    // listener's connections.
+    let limit = (settings.external || settings.limit.is_some()).then(|| {
+        // Has no effect except on routes that configure a token bucket.
+        let limit = LocalRateLimit {
+            stat_prefix: "rate_limit".to_owned(),
+            ..LocalRateLimit::default()
+        };
+        filter(rate_limit::FILTER, wire::any(&limit))
+    });
+    let router = filter("envoy.filters.http.router", wire::any(&Router::default()));
+    stats.into_iter().chain(limit).chain([router]).collect()
+}
+
+/// Builds one route per rule, followed by a catch-all route. The proxy overwrites any tags header
+/// from the application with its own tags.
+fn routes(
+    outbound: ServedOutbound<'_>,
+    target: &OutboundTarget<'_>,
+    settings: &OutboundSettings<'_>,
+) -> RouteConfiguration {
+    let rules = target.rules.iter();
+    let rules =
+        rules.map(|(rule, destinations)| rule_route(rule, route_action(destinations, settings)));
+    let catch_all = Route {
+        r#match: Some(match_all()),
+        action: Some(Action::Route(route_action(
+            &target.default_destinations,
+            settings,
+        ))),
+        ..Route::default()
+    };
+    let mut routes: Vec<_> = rules.chain([catch_all]).collect();
+    for route in &mut routes {
+        let limit = settings.limit.as_ref().map(rate_limit::config);
+        let limit = limit.map(|limit| (rate_limit::FILTER.to_owned(), wire::any(&limit)));
+        route.typed_per_filter_config.extend(limit);
+    }
+    let overwrite = HeaderAppendAction::OverwriteIfExistsOrAdd;
+    let mut headers = vec![header::option(
+        source::HEADER,
+        settings.tags_header,
+        overwrite,
+    )];
+    if settings
+        .retry
+        .as_ref()
+        .is_some_and(|retry| retry.safe_methods)
+    {
+        headers.push(retry::safe_method_header());
+    }
+    let host = VirtualHost {
+        name: outbound.service.to_owned(),
+        domains: vec!["*".to_owned()],
+        routes,
+        retry_policy: settings.retry.as_ref().map(retry::policy),
+        ..VirtualHost::default()
+    };
+    RouteConfiguration {
+        name: format!("outbound:{}", outbound.service),
+        virtual_hosts: vec![host],
+        request_headers_to_add: headers,
+        validate_clusters: Some(BoolValue { value: false }),
+        ..RouteConfiguration::default()
+    }
+}
+
+fn match_all() -> RouteMatch {
+    RouteMatch {
+        path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
+        ..RouteMatch::default()
+    }
+}
+
+fn route_action(
+    destinations: &[WeightedDestination],
+    settings: &OutboundSettings<'_>,
+) -> RouteAction {
+    let clusters = match destinations {
+        [only] => ClusterSpecifier::Cluster(only.cluster.to_string()),
+        several => ClusterSpecifier::WeightedClusters(WeightedCluster {
+            clusters: several
+                .iter()
+                .map(|destination| ClusterWeight {
+                    name: destination.cluster.to_string(),
+                    weight: wire::uint32(destination.weight),
+                    ..ClusterWeight::default()
+                })
+                .collect(),
+            ..WeightedCluster::default()
+        }),
+    };
+    let auto_rewrite = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
+    RouteAction {
+        cluster_specifier: Some(clusters),
+        timeout: Some(wire::duration(settings.timeouts.request.value)),
+        // Set on the route, because changing it on the listener would drain connections.
+        idle_timeout: Some(wire::duration(settings.timeouts.stream_idle.value)),
+        host_rewrite_specifier: settings.external.then_some(auto_rewrite),
+        ..RouteAction::default()
+    }
+}
+
+fn rule_route(rule: &OutboundRule, mut action: RouteAction) -> Route {
+    match &rule.path_rewrite {
+        Some(OutboundPathRewrite::Prefix(prefix)) => action.prefix_rewrite.clone_from(prefix),
+        Some(OutboundPathRewrite::Regex {
+            pattern,
+            substitution,
+        }) => {
+            action.regex_rewrite = Some(replacement(pattern, substitution));
+        }
+        None => {}
+    }
+    if let Some(rewrite) = &rule.host_rewrite {
+        action.host_rewrite_specifier = Some(match rewrite {
+            OutboundHostRewrite::Literal(host) => {
+                HostRewriteSpecifier::HostRewriteLiteral(host.clone())
+            }
+            OutboundHostRewrite::FromPath {
+                pattern,
+                substitution,
+            } => HostRewriteSpecifier::HostRewritePathRegex(replacement(pattern, substitution)),
+        });
+    }
+    Route {
+        r#match: Some(rule_match(rule)),
+        request_headers_to_add: header::options(&rule.request.values),
+        request_headers_to_remove: rule.request.remove.clone(),
+        response_headers_to_add: header::options(&rule.response.values),
+        response_headers_to_remove: rule.response.remove.clone(),
+        action: Some(Action::Route(action)),
+        ..Route::default()
+    }
+}
+
+fn rule_match(rule: &OutboundRule) -> RouteMatch {
+    let path = match &rule.path {
+        None => PathSpecifier::Prefix("/".to_owned()),
+        Some(StringMatch::Prefix(path)) => PathSpecifier::Prefix(path.clone()),
+        Some(StringMatch::Exact(path)) => PathSpecifier::Path(path.clone()),
+        Some(StringMatch::Regex(pattern)) => PathSpecifier::SafeRegex(route_match::regex(pattern)),
+    };
+    let method = rule.method.iter().map(|method| (":method", method));
+    let headers = rule
+        .headers
+        .iter()
+        .map(|(name, value)| (name.as_str(), value));
+    RouteMatch {
+        path_specifier: Some(path),
+        headers: method
+            .chain(headers)
+            .map(|(name, value)| header_matcher(name, value))
+            .collect(),
+        ..RouteMatch::default()
+    }
+}
+
+fn header_matcher(name: &str, value: &StringMatch) -> HeaderMatcher {
+    let pattern = match value {
+        StringMatch::Prefix(text) => MatchPattern::Prefix(text.clone()),
+        StringMatch::Exact(text) => MatchPattern::Exact(text.clone()),
+        StringMatch::Regex(pattern) => MatchPattern::SafeRegex(route_match::regex(pattern)),
+    };
+    let matcher = StringMatcher {
+        match_pattern: Some(pattern),
+        ..StringMatcher::default()
+    };
+    HeaderMatcher {
+        name: name.to_owned(),
+        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(matcher)),
+        ..HeaderMatcher::default()
+    }
+}
+
+fn replacement(pattern: &str, substitution: &str) -> RegexMatchAndSubstitute {
+    RegexMatchAndSubstitute {
+        pattern: Some(route_match::regex(pattern)),
+        substitution: substitution.to_owned(),
+    }
+}

@@ -1,0 +1,233 @@
+//! Renders the passthrough listeners, which handle redirected connections that match no other
+//! listener (mesh-traffic §2.5, names §7).
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use ipnet::IpNet;
+
+use torii_mesh::SidecarView;
+use torii_proto::envoy::config::cluster::v3::Cluster;
+use torii_proto::envoy::config::cluster::v3::cluster::{
+    ClusterDiscoveryType, DiscoveryType, LbPolicy,
+};
+use torii_proto::envoy::config::core::v3::{CidrRange, TrafficDirection};
+use torii_proto::envoy::config::endpoint::v3::ClusterLoadAssignment;
+use torii_proto::envoy::config::listener::v3::filter::ConfigType;
+use torii_proto::envoy::config::listener::v3::{Filter, FilterChain, FilterChainMatch, Listener};
+use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
+use torii_proto::envoy::google::protobuf::BoolValue;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::TransparentProxying;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
+use torii_translate::outbound::is_passthrough_enabled;
+use torii_vip::ActiveVipCidrs;
+
+use crate::cluster::tcp_keepalive;
+use crate::mesh::inbound::cluster::passthrough_bind_config;
+use crate::mesh::inbound::model::MtlsMode;
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
+use crate::stats;
+use crate::wire;
+
+/// A cluster without endpoints. Connections to it close immediately instead of timing out on an
+/// address that does not exist.
+const BLACKHOLE_CLUSTER: &str = "outbound:nowhere";
+const CONNECT_TIMEOUT_MILLIS: u32 = 5_000;
+/// The same idle timeout as for other TCP connections without a policy.
+const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
+
+/// Returns whether IPv6 connections are redirected too.
+pub(crate) fn is_dual_stack(redirection: &TransparentProxying) -> bool {
+    let ipv6_modes = [IpFamilyMode::DualStack, IpFamilyMode::IPv6];
+    redirection.redirect_port_inbound_v6 != 0 || ipv6_modes.contains(&redirection.ip_family_mode())
+}
+
+/// Adds the passthrough listeners and their clusters to `snapshot`.
+pub(crate) fn add_listeners(
+    view: &SidecarView,
+    redirection: &TransparentProxying,
+    snapshot: &mut XdsSnapshot,
+) {
+    let v4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+    let v6 = is_dual_stack(redirection).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+    let enabled = is_passthrough_enabled(&view.mesh);
+    let blocked_ports = strict_mtls_ports(view);
+    for bind_ip in [Some(v4), v6].into_iter().flatten() {
+        let port = redirection.redirect_port_outbound;
+        if port != 0 {
+            add_outbound((bind_ip, port), enabled, &view.vip_cidrs, snapshot);
+        }
+        let port = match redirection.redirect_port_inbound_v6 {
+            port if port != 0 && bind_ip.is_ipv6() => port,
+            _ => redirection.redirect_port_inbound,
+        };
+        if port != 0 {
+            add_inbound(bind_ip, port, &blocked_ports, snapshot);
+        }
+    }
+}
+
+fn family(bind_ip: IpAddr) -> &'static str {
+    if bind_ip.is_ipv6() { "ipv6" } else { "ipv4" }
+}
+
+fn add_outbound(
+    (bind_ip, port): (IpAddr, u32),
+    enabled: bool,
+    ranges: &ActiveVipCidrs,
+    snapshot: &mut XdsSnapshot,
+) {
+    snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
+    let name = format!("outbound:passthrough:{}", family(bind_ip));
+    let default_cluster = if enabled {
+        snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, None));
+        name.as_str()
+    } else {
+        BLACKHOLE_CLUSTER
+    };
+    // A connection to a VIP gets here if the hostname was just removed or does not have this port.
+    let vip_cidrs = ranges.networks();
+    let vip_cidrs = vip_cidrs.filter(|vip_cidrs| vip_cidrs.addr().is_ipv4() == bind_ip.is_ipv4());
+    let vip_cidrs: Vec<_> = vip_cidrs.map(cidr_range).collect();
+    let vip_chain = (!vip_cidrs.is_empty()).then(|| FilterChain {
+        filter_chain_match: Some(FilterChainMatch {
+            prefix_ranges: vip_cidrs,
+            ..FilterChainMatch::default()
+        }),
+        ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
+    });
+    let chains = vip_chain
+        .into_iter()
+        .chain([tcp_proxy_chain(default_cluster)]);
+    let listener = build_listener(
+        &name,
+        (bind_ip, port),
+        TrafficDirection::Outbound,
+        chains.collect(),
+    );
+    let clusters = [BLACKHOLE_CLUSTER, default_cluster].map(Arc::from);
+    let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
+    snapshot.insert(TypeUrl::Listener, resource);
+}
+
+/// Returns the ports that inbound passthrough must block under strict mTLS. Otherwise a client
+/// could reach the application unauthenticated, through another address of the host or through the
+/// application's own port.
+fn strict_mtls_ports(view: &SidecarView) -> BTreeSet<u32> {
+    if MtlsMode::for_mesh(&view.mesh.spec) != MtlsMode::Strict {
+        return BTreeSet::new();
+    }
+    let networking = view.proxy.spec.networking.as_ref();
+    let inbounds = networking.map_or(&[][..], |networking| &networking.inbound);
+    let active = inbounds
+        .iter()
+        .filter(|inbound| inbound.state() != State::Ignored);
+    active
+        .flat_map(|inbound| [inbound.port, inbound.service_port])
+        .filter(|port| (1..=65_535).contains(port))
+        .collect()
+}
+
+fn add_inbound(
+    bind_ip: IpAddr,
+    port: u32,
+    blocked_ports: &BTreeSet<u32>,
+    snapshot: &mut XdsSnapshot,
+) {
+    let name = format!("inbound:passthrough:{}", family(bind_ip));
+    snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, Some(bind_ip)));
+    let mut clusters: Vec<Arc<str>> = vec![Arc::from(name.as_str())];
+    if !blocked_ports.is_empty() {
+        snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
+        clusters.push(Arc::from(BLACKHOLE_CLUSTER));
+    }
+    let blocked_chains = blocked_ports.iter().map(|port| FilterChain {
+        filter_chain_match: Some(FilterChainMatch {
+            destination_port: wire::uint32(*port),
+            ..FilterChainMatch::default()
+        }),
+        ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
+    });
+    let chains = blocked_chains.chain([tcp_proxy_chain(&name)]).collect();
+    let listener = build_listener(&name, (bind_ip, port), TrafficDirection::Inbound, chains);
+    let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
+    snapshot.insert(TypeUrl::Listener, resource);
+}
+
+fn cidr_range(network: IpNet) -> CidrRange {
+    CidrRange {
+        address_prefix: network.network().to_string(),
+        prefix_len: wire::uint32(network.prefix_len().into()),
+    }
+}
+
+fn build_listener(
+    name: &str,
+    (bind_ip, port): (IpAddr, u32),
+    direction: TrafficDirection,
+    chains: Vec<FilterChain>,
+) -> Listener {
+    Listener {
+        name: name.to_owned(),
+        address: Some(wire::address(&bind_ip.to_string(), port)),
+        traffic_direction: direction as i32,
+        // Hands the connection to the listener for its original destination, if there is one.
+        use_original_dst: Some(BoolValue { value: true }),
+        enable_reuse_port: Some(BoolValue { value: false }),
+        filter_chains: chains,
+        ..Listener::default()
+    }
+}
+
+fn tcp_proxy_chain(cluster: &str) -> FilterChain {
+    let proxy = TcpProxy {
+        stat_prefix: stats::name(cluster),
+        cluster_specifier: Some(ClusterSpecifier::Cluster(cluster.to_owned())),
+        idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
+        ..TcpProxy::default()
+    };
+    FilterChain {
+        filters: vec![Filter {
+            name: "envoy.filters.network.tcp_proxy".to_owned(),
+            config_type: Some(ConfigType::TypedConfig(wire::any(&proxy))),
+        }],
+        ..FilterChain::default()
+    }
+}
+
+/// Builds an original destination cluster. For inbound traffic, it connects from a source address
+/// that is not redirected again.
+fn original_dst_cluster(name: &str, inbound: Option<IpAddr>) -> XdsResource {
+    let cluster = Cluster {
+        name: name.to_owned(),
+        alt_stat_name: stats::name(name),
+        cluster_discovery_type: Some(ClusterDiscoveryType::Type(
+            DiscoveryType::OriginalDst as i32,
+        )),
+        lb_policy: LbPolicy::ClusterProvided as i32,
+        connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
+        // The application's own keepalives end at the sidecar.
+        upstream_connection_options: inbound.is_none().then(tcp_keepalive),
+        upstream_bind_config: inbound.map(passthrough_bind_config),
+        ..Cluster::default()
+    };
+    XdsResource::new(name, &cluster)
+}
+
+fn blackhole_cluster() -> XdsResource {
+    let cluster = Cluster {
+        name: BLACKHOLE_CLUSTER.to_owned(),
+        alt_stat_name: stats::name(BLACKHOLE_CLUSTER),
+        cluster_discovery_type: Some(ClusterDiscoveryType::Type(DiscoveryType::Static as i32)),
+        connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
+        load_assignment: Some(ClusterLoadAssignment {
+            cluster_name: BLACKHOLE_CLUSTER.to_owned(),
+            ..ClusterLoadAssignment::default()
+        }),
+        ..Cluster::default()
+    };
+    XdsResource::new(BLACKHOLE_CLUSTER, &cluster)
+}

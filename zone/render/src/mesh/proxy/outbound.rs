@@ -1,0 +1,433 @@
+//! Renders the outbound listeners, clusters and endpoints of a sidecar.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, format};
+use torii_mesh::{OutboundView, Protocol, SidecarView, VipOutbound};
+use torii_resource::kinds::{RateLimit, Retry, Timeout, TrafficLog};
+use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::{ResourceKey, kinds};
+use torii_translate::outbound::{
+    OutboundResolver, OutboundTarget, ServedOutbound, WeightedDestination, outbounds,
+};
+use torii_translate::policy::timeout::Timeouts;
+use torii_translate::policy::tracing::Tracer;
+use torii_translate::policy::{access_log, rate_limit, retry};
+use torii_translate::upstream::backend::UpstreamKind;
+use torii_translate::upstream::cluster::{ClusterSpec, translate};
+use torii_translate::upstream::policies::PolicySource;
+use torii_translate::upstream::resolve;
+
+use crate::dp_features::DataplaneFeatures;
+use crate::mesh::outbound::dns_table::Records;
+use crate::mesh::outbound::listener::OutboundSettings;
+use crate::mesh::outbound::{dns_table, listener, passthrough};
+use crate::mesh::proxy::outbound_cache::{OutboundCache, OutboundKey, RenderedOutbound};
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
+use crate::{cluster, endpoint};
+
+/// Inputs shared by all outbounds of a proxy.
+struct OutboundParams<'a> {
+    view: &'a SidecarView,
+    client: &'a OutboundView,
+    resolver: OutboundResolver<'a>,
+    /// The proxy's service name.
+    service: &'a str,
+    /// Value of the tags header that identifies the proxy.
+    tags_header: String,
+    tracer: Option<Tracer<'a>>,
+    features: &'a DataplaneFeatures,
+    dataplane: &'a ResourceKey,
+}
+
+/// Adds a listener for each outbound, and the clusters of its destinations, to `snapshot`. The
+/// returned cache holds the diagnostics of the outbounds and the state needed for incremental
+/// updates.
+pub(super) fn render_all(
+    view: &SidecarView,
+    (tracer, features): (Option<Tracer<'_>>, &DataplaneFeatures),
+    dataplane: &ResourceKey,
+    snapshot: &mut XdsSnapshot,
+    report: &mut Diagnostics,
+) -> OutboundCache {
+    let mut cache = OutboundCache::default();
+    let tag_sets = view.proxy.tag_sets();
+    let Some(client) = OutboundParams::new(view, &tag_sets, (tracer, features), dataplane) else {
+        return cache;
+    };
+    let declared = outbounds(&view.proxy, dataplane, report).into_iter();
+    let declared = declared.filter_map(|outbound| Some(OutboundKey::Declared(outbound.index?)));
+    for key in declared.chain(client.vip_keys()) {
+        let rendered = client.render_outbound(&key);
+        cache.insert(key, rendered, snapshot);
+    }
+    cache.finish();
+    cache
+}
+
+/// Renders the outbounds with these keys, in key order.
+pub(super) fn render_keys(
+    view: &SidecarView,
+    features: &DataplaneFeatures,
+    keys: &BTreeSet<OutboundKey>,
+) -> Vec<RenderedOutbound> {
+    let dataplane = dataplane_key(view);
+    let tag_sets = view.proxy.tag_sets();
+    let client = OutboundParams::new(
+        view,
+        &tag_sets,
+        (Tracer::for_sidecar(view), features),
+        &dataplane,
+    );
+    let client = client.iter();
+    client
+        .flat_map(|client| keys.iter().map(|key| client.render_outbound(key)))
+        .collect()
+}
+
+/// Renders only the load assignments of these outbounds, each paired with its key. Returns `None`
+/// if any of them has a diagnostic to report.
+pub(super) fn assignments<'a>(
+    view: &SidecarView,
+    features: &DataplaneFeatures,
+    keys: &'a BTreeSet<OutboundKey>,
+) -> Option<Vec<(&'a OutboundKey, XdsResource)>> {
+    let dataplane = dataplane_key(view);
+    let tag_sets = view.proxy.tag_sets();
+    let client = OutboundParams::new(view, &tag_sets, (None, features), &dataplane)?;
+    let mut assignments_by_key = Vec::new();
+    for key in keys {
+        let resources = client.outbound_assignments(key)?.into_iter();
+        assignments_by_key.extend(resources.map(|resource| (key, resource)));
+    }
+    Some(assignments_by_key)
+}
+
+/// Returns the keys of the proxy's outbounds for these mesh hostnames.
+pub(super) fn keys_for_hostnames(
+    view: &SidecarView,
+    names: &BTreeSet<Arc<str>>,
+) -> BTreeSet<OutboundKey> {
+    let client = view.outbound.as_ref();
+    let Some(client) = client.filter(|_| view.proxy.transparent_proxying().is_some()) else {
+        return BTreeSet::new();
+    };
+    let found = names
+        .iter()
+        .filter_map(|name| client.hostnames.get_key_value(name));
+    found
+        .flat_map(|(name, vip)| keys_for_vip(name, vip))
+        .collect()
+}
+
+/// Returns one outbound key per VIP and port of a hostname.
+fn keys_for_vip(name: &Arc<str>, vip: &VipOutbound) -> impl Iterator<Item = OutboundKey> {
+    (0..vip.addresses.len()).flat_map(move |address| {
+        let ports = vip.ports.iter();
+        ports.map(move |(port, _)| OutboundKey::Vip {
+            name: name.clone(),
+            address,
+            port: *port,
+        })
+    })
+}
+
+/// Builds the resource that delivers the hostname-to-VIP table to the DNS resolver.
+pub(super) fn dns_table_resource(
+    view: &SidecarView,
+    features: &DataplaneFeatures,
+) -> Option<XdsResource> {
+    let redirection = view.proxy.transparent_proxying()?;
+    let client = view.outbound.as_ref()?;
+    let resolver = features.dns.as_ref()?;
+    let ipv6 = passthrough::is_dual_stack(redirection);
+    let mut records = Records::new();
+    for vip in client.hostnames.values() {
+        let Some(v4) = vip.addresses.first() else {
+            continue;
+        };
+        // A hostname without an IPv6 VIP gets its IPv4-mapped address.
+        let vip_v6 = view.vip_cidrs.advertised_v6(*v4);
+        let v6 = ipv6.then(|| vip_v6.unwrap_or_else(|| v4.to_ipv6_mapped()));
+        let names = vip.names.iter().map(|name| &**name);
+        records.extend(names.map(|name| (name, (*v4, v6))));
+    }
+    Some(dns_table::build(resolver, &records))
+}
+
+/// Returns the key of the proxy's Dataplane.
+pub(super) fn dataplane_key(view: &SidecarView) -> ResourceKey {
+    ResourceKey::of::<kinds::Dataplane>(&view.proxy.id.mesh, &view.proxy.id.name)
+}
+
+impl<'a> OutboundParams<'a> {
+    /// Creates the parameters for a proxy with these tag sets. Returns `None` if the proxy has no
+    /// outbounds.
+    fn new(
+        view: &'a SidecarView,
+        tag_sets: &'a [&'a Tags],
+        (tracer, features): (Option<Tracer<'a>>, &'a DataplaneFeatures),
+        dataplane: &'a ResourceKey,
+    ) -> Option<Self> {
+        let client = view.outbound.as_ref()?;
+        let services = tag_sets.iter().filter_map(|tags| tags.get(SERVICE));
+        Some(Self {
+            resolver: OutboundResolver::new(view, tag_sets)?,
+            service: services.min().map_or("", String::as_str),
+            tags_header: tags_header(tag_sets),
+            view,
+            client,
+            tracer,
+            features,
+            dataplane,
+        })
+    }
+
+    /// Returns one outbound key per VIP and port of all mesh hostnames.
+    fn vip_keys(&self) -> impl Iterator<Item = OutboundKey> {
+        let redirected = self.view.proxy.transparent_proxying().is_some();
+        let names = self.client.hostnames.iter().filter(move |_| redirected);
+        names.flat_map(|(name, vip)| keys_for_vip(name, vip))
+    }
+
+    /// Renders one outbound. The result depends on the endpoints of its own destinations only.
+    fn render_outbound(&self, key: &OutboundKey) -> RenderedOutbound {
+        let mut rendered = RenderedOutbound::default();
+        self.for_each_listener(key, |outbound| {
+            self.render_listener(outbound, &mut rendered)
+        });
+        rendered
+    }
+
+    /// Renders the load assignments of one outbound's clusters. Returns `None` if the outbound has
+    /// a diagnostic or a destination without endpoints.
+    fn outbound_assignments(&self, key: &OutboundKey) -> Option<Vec<XdsResource>> {
+        let (mut resources, mut report, mut has_endpoints) =
+            (Vec::new(), Diagnostics::default(), true);
+        self.for_each_listener(key, |outbound| {
+            let target = self.resolver.target(outbound, &mut report);
+            for weighted in target.iter().flat_map(OutboundTarget::destinations) {
+                let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
+                    continue;
+                };
+                // External endpoints are inlined in the cluster.
+                if info.kind != UpstreamKind::External {
+                    let cluster_ref = (&*weighted.cluster, &weighted.destination);
+                    let endpoints =
+                        resolve::endpoints(upstream, cluster_ref, info.kind, &mut report);
+                    has_endpoints &= endpoints.no_endpoints.is_none();
+                    resources.push(endpoint::render(&weighted.cluster, &endpoints));
+                }
+            }
+        });
+        (has_endpoints && report.is_empty()).then_some(resources)
+    }
+
+    /// Calls `visit` for each listener of an outbound: one per IP family.
+    fn for_each_listener(&self, key: &OutboundKey, mut visit: impl FnMut(ServedOutbound<'_>)) {
+        match key {
+            OutboundKey::Declared(index) => {
+                if let Some(outbound) = ServedOutbound::from_dataplane(&self.view.proxy, *index) {
+                    visit(outbound);
+                }
+            }
+            OutboundKey::Vip {
+                name,
+                address,
+                port,
+            } => {
+                let vip = self.client.hostnames.get(name);
+                let found = vip.and_then(|vip| {
+                    let address = vip.addresses.get(*address)?;
+                    Some((*address, vip.target(*port)?.tags()))
+                });
+                if let Some((address, tags)) = found {
+                    let redirection = self.view.proxy.transparent_proxying();
+                    let ipv6 = redirection.is_some_and(passthrough::is_dual_stack);
+                    let v6 = self.view.vip_cidrs.to_v6(address).filter(|_| ipv6);
+                    // Envoy rejects adding an address to an existing listener, so each address gets
+                    // its own listener.
+                    for address in [IpAddr::V4(address)].into_iter().chain(v6.map(IpAddr::V6)) {
+                        let address = address.to_string();
+                        visit(ServedOutbound::for_vip(&address, *port, &tags));
+                    }
+                }
+            }
+        }
+    }
+
+    fn render_listener(&self, outbound: ServedOutbound<'_>, rendered: &mut RenderedOutbound) {
+        let Some(target) = self.resolver.target(outbound, &mut rendered.report) else {
+            return;
+        };
+        let services = target.destinations().map(WeightedDestination::service);
+        rendered.services = services.map(Arc::from).collect();
+        let protocol = self.resolver.protocol(&target);
+        let mut external = false;
+        for weighted in target.destinations() {
+            let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
+                continue;
+            };
+            external |= info.kind == UpstreamKind::External;
+            let policy_source = PolicySource::Outbound {
+                policies: self.resolver.policies,
+                service: outbound.service,
+                balancer: target.balancer.as_ref(),
+            };
+            let spec = ClusterSpec {
+                name: &weighted.cluster,
+                destination: &weighted.destination,
+                info,
+                http: protocol.is_http(),
+                policy_source,
+            };
+            let Some((cluster, endpoints)) = translate(upstream, spec, &mut rendered.report) else {
+                continue;
+            };
+            rendered
+                .resources
+                .push((TypeUrl::Cluster, cluster::render(spec.name, &cluster)));
+            if let Some(endpoints) = endpoints {
+                rendered
+                    .resources
+                    .push((TypeUrl::Endpoint, endpoint::render(spec.name, &endpoints)));
+                self.report_no_endpoints(endpoints.no_endpoints, weighted, outbound, rendered);
+            }
+        }
+        let is_rate_limited = external && protocol.is_http();
+        let timeouts = self.resolver.policies.layers::<Timeout>(outbound.service);
+        let retries = self.resolver.policies.layers::<Retry>(outbound.service);
+        let settings = OutboundSettings {
+            protocol,
+            timeouts: Timeouts::for_sidecar(&timeouts, protocol),
+            retry: retry::for_route(&retries, protocol),
+            max_connect_attempts: retry::max_connect_attempts(&retries)
+                .map(|attempts| attempts.value),
+            limit: is_rate_limited
+                .then(|| self.external_rate_limit(outbound, &mut rendered.report))
+                .flatten(),
+            log: self.build_access_log(outbound, protocol, &mut rendered.report),
+            tracing: protocol
+                .is_http()
+                .then(|| self.tracing_settings(outbound))
+                .flatten(),
+            tags_header: &self.tags_header,
+            external,
+        };
+        let resource = listener::build(outbound, &target, &settings);
+        rendered.resources.push((TypeUrl::Listener, resource));
+    }
+
+    fn report_no_endpoints(
+        &self,
+        no_endpoints: Option<NoEndpointsReason>,
+        weighted: &WeightedDestination,
+        outbound: ServedOutbound<'_>,
+        rendered: &mut RenderedOutbound,
+    ) {
+        // VIP outbounds are generated for every mesh hostname, so only declared outbounds are
+        // reported. Callers of the others see the failure when they connect.
+        let (Some(no_endpoints), Some(index)) = (no_endpoints, outbound.index) else {
+            return;
+        };
+        let location = DiagnosticLocation {
+            xds_name: &outbound.listener_name(),
+            resource: self.dataplane,
+        };
+        let service = weighted.service();
+        let reason = match &weighted.mesh {
+            Some(mesh) => format!(
+                "gateway '{service}' in mesh {mesh} has no crossMesh listener with these tags, so requests to it fail"
+            ),
+            None => format!("service '{service}': {no_endpoints}; requests to it fail"),
+        };
+        let field = format!("networking.outbound[{index}].tags");
+        rendered.report.note(location, field, reason);
+    }
+
+    /// Returns the rate limit for requests that leave the mesh. Other requests are limited at their
+    /// destination (policies §4.6).
+    fn external_rate_limit(
+        &self,
+        outbound: ServedOutbound<'_>,
+        report: &mut Diagnostics,
+    ) -> Option<ir::RateLimit> {
+        let policy = self
+            .resolver
+            .policies
+            .select::<RateLimit>(outbound.service)?;
+        let limit = rate_limit::translate(policy);
+        limit.unwrap_or_else(|reason| {
+            let location = DiagnosticLocation {
+                xds_name: &outbound.listener_name(),
+                resource: &policy.key,
+            };
+            report.error(location, "conf", reason);
+            None
+        })
+    }
+
+    fn tracing_settings(&self, outbound: ServedOutbound<'_>) -> Option<ir::Tracing> {
+        let direction = format!("OUTBOUND_{}", outbound.service);
+        self.tracer?.settings(self.service, &direction)
+    }
+
+    fn build_access_log(
+        &self,
+        outbound: ServedOutbound<'_>,
+        protocol: Protocol,
+        report: &mut Diagnostics,
+    ) -> Option<ir::AccessLog> {
+        let mesh = &self.view.mesh;
+        let log = self
+            .resolver
+            .policies
+            .select::<TrafficLog>(outbound.service)?;
+        let backend = access_log::backend(&log.spec, mesh)?;
+        let networking = self.view.proxy.spec.networking.as_ref();
+        let origin = access_log::LogOrigin {
+            mesh: &mesh.name,
+            service: self.service,
+            address: networking.map_or("", |networking| &networking.address),
+            destination: outbound.service,
+            direction: "OUTBOUND",
+            pipe: self.features.log_pipe.as_deref(),
+        };
+        let result = if access_log::points_to_proxy(backend, &self.view.proxy.local_addresses()) {
+            Err(access_log::loop_error())
+        } else if protocol.is_http() {
+            access_log::http(backend, &origin)
+        } else {
+            access_log::tcp(backend, &origin)
+        };
+        result
+            .inspect_err(|reason| {
+                let location = DiagnosticLocation {
+                    xds_name: "all outbounds",
+                    resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
+                };
+                let field = format!("logging.backends[{}]", backend.name);
+                report.error(location, field, reason.as_str());
+            })
+            .ok()
+    }
+}
+
+/// Serializes all values of each tag in the format that other proxies parse: `&key=value,value&`
+/// for each key, sorted by key.
+fn tags_header(tag_sets: &[&Tags]) -> String {
+    let mut values_by_key: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (key, value) in tag_sets.iter().copied().flatten() {
+        values_by_key.entry(key).or_default().insert(value);
+    }
+    let mut text = String::new();
+    for (key, values) in values_by_key {
+        let values: Vec<_> = values.into_iter().collect();
+        // Writing to a string cannot fail.
+        let _ = write!(text, "&{key}={}&", values.join(","));
+    }
+    format::escape_literal(&text)
+}

@@ -1,0 +1,161 @@
+//! Renders the resources that differ between the proxies of a gateway group: listeners, connection
+//! limits and the identity certificate. Then applies the user's patches to the complete snapshot.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use torii_ir::{Diagnostic, Diagnostics};
+use torii_mesh::{GatewayProxy, MissingSecretPolicy};
+use torii_translate::{ProxyTranslator, Translation};
+
+use crate::ecds::{EcdsListeners, EcdsRouteTables};
+use crate::gateway::render_listeners;
+use crate::mesh::proxy::sidecar::SidecarRenderer;
+use crate::patch;
+use crate::pipeline::SharedResources;
+use crate::resource::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
+use crate::scoped_routes::{ScopedListeners, ScopedRouteTables};
+use crate::tls::identity::ProxyIdentity;
+use crate::tls::secret;
+
+/// The inputs that are specific to one proxy of a group.
+#[derive(Clone, Debug)]
+pub struct PerProxyInput {
+    /// The proxy.
+    pub proxy: Arc<GatewayProxy>,
+    /// The proxy's certificate, or `None` if none has been issued.
+    pub identity: Option<Arc<ProxyIdentity>>,
+    /// Path of the pipe from which the data plane agent reads access logs.
+    pub log_pipe: Option<Arc<str>>,
+    /// Additional listen addresses.
+    pub extra_addresses: Arc<[IpAddr]>,
+}
+
+impl PerProxyInput {
+    /// Creates an input without an identity, log pipe or additional addresses.
+    pub fn new(proxy: Arc<GatewayProxy>) -> Self {
+        Self {
+            proxy,
+            identity: None,
+            log_pipe: None,
+            extra_addresses: Arc::default(),
+        }
+    }
+}
+
+/// Incrementally combines a group's shared resources with those of one proxy.
+#[derive(Debug, Default)]
+pub struct PerProxyRenderer {
+    last: Option<CachedProxy>,
+    ecds: EcdsListeners,
+    scoped: ScopedListeners,
+    sidecar: SidecarRenderer,
+}
+
+#[derive(Debug)]
+struct CachedProxy {
+    input: PerProxyInput,
+    translator: Arc<ProxyTranslator>,
+    /// The listeners and the runtime layer.
+    snapshot: XdsSnapshot,
+    errors: Vec<Diagnostic>,
+    /// The SDS secret with the proxy's certificate.
+    identity: Option<Arc<XdsResource>>,
+}
+
+impl PerProxyRenderer {
+    /// Renders the complete configuration of the proxy.
+    pub fn render(&mut self, shared: &SharedResources, input: &PerProxyInput) -> Rendered {
+        let last = match self.last.take() {
+            Some(last) if last.is_current(shared, input) => last,
+            _ => CachedProxy::new(shared, input),
+        };
+        let Translation {
+            gateway,
+            errors,
+            notes,
+            ..
+        } = &shared.translation;
+        let mut snapshot = shared.snapshot.clone();
+        snapshot.copy_type_from(TypeUrl::Listener, &last.snapshot);
+        snapshot.copy_type_from(TypeUrl::Runtime, &last.snapshot);
+        if let Some(identity) = last.identity.as_ref().filter(|_| gateway.needs_identity) {
+            snapshot.upsert(TypeUrl::Secret, identity.clone());
+        }
+        let mut report = Diagnostics::default();
+        report.extend_errors(errors);
+        report.extend_notes(notes);
+        report.extend_errors(&last.errors);
+        if let Some(patches) = &gateway.patches {
+            patch::apply(&mut snapshot, patches, &mut report);
+        }
+        self.last = Some(last);
+        let (errors, notes) = report.finish();
+        Rendered {
+            resources: snapshot,
+            errors,
+            notes,
+        }
+    }
+
+    /// Converts a rendered snapshot to its ECDS form, in which updates preserve connections and
+    /// rate limit counters. `tables` is the cache of the proxy's group.
+    pub fn convert_to_ecds(
+        &mut self,
+        shared: &SharedResources,
+        snapshot: &XdsSnapshot,
+        tables: &mut EcdsRouteTables,
+    ) -> XdsSnapshot {
+        tables.convert(snapshot, &shared.rate_limits, &mut self.ecds)
+    }
+
+    /// Returns the renderer to use if the proxy is a sidecar.
+    pub fn sidecar(&mut self) -> &mut SidecarRenderer {
+        &mut self.sidecar
+    }
+
+    /// Converts a rendered snapshot to scoped routes, with one route configuration per virtual
+    /// host. `tables` is the cache of the proxy's group.
+    pub fn convert_to_scoped_routes(
+        &mut self,
+        snapshot: &XdsSnapshot,
+        tables: &mut ScopedRouteTables,
+    ) -> XdsSnapshot {
+        tables.convert(snapshot, &mut self.scoped)
+    }
+}
+
+impl CachedProxy {
+    fn new(shared: &SharedResources, input: &PerProxyInput) -> Self {
+        let mut report = Diagnostics::default();
+        let Translation {
+            gateway, proxies, ..
+        } = &shared.translation;
+        let log_pipe = input.log_pipe.as_deref();
+        let proxy = proxies.translate(&input.proxy, &input.extra_addresses, log_pipe, &mut report);
+        let placeholder = || {
+            (shared.view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder)
+                .then(|| Arc::new(ProxyIdentity::placeholder()))
+        };
+        let identity = input.identity.clone().or_else(placeholder);
+        Self {
+            translator: proxies.clone(),
+            snapshot: render_listeners(gateway, &proxy),
+            errors: report.finish().0,
+            identity: identity.map(|identity| {
+                let mesh = &input.proxy.id.mesh;
+                Arc::new(secret::identity(mesh, &identity.chain, &identity.key))
+            }),
+            input: input.clone(),
+        }
+    }
+
+    /// Returns whether this cached state was built from the same inputs.
+    fn is_current(&self, shared: &SharedResources, input: &PerProxyInput) -> bool {
+        Arc::ptr_eq(&self.translator, &shared.translation.proxies)
+            && self.input.proxy == input.proxy
+            && self.input.identity == input.identity
+            && self.input.log_pipe == input.log_pipe
+            && self.input.extra_addresses == input.extra_addresses
+    }
+}

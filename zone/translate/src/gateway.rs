@@ -1,0 +1,308 @@
+//! Translates gateways incrementally. The output depends only on the view, and the cost is
+//! proportional to what changed.
+//!
+//! A translated route depends only on the route, the merged tags of its listener and the policies
+//! that match them, the properties of its destinations, and whether the listener terminates TLS.
+//! The cache is organized by these inputs:
+//!
+//! - A change of the proxies' tags clears it.
+//! - Each route table and virtual host has its own entry.
+//! - Routes, policies and services are compared by `Arc` identity. The cache holds those `Arc`s, so
+//!   their addresses cannot be reused.
+
+mod clusters;
+mod diff;
+mod port;
+mod proxy;
+mod route_table;
+mod secrets;
+mod tcp;
+mod virtual_host;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::{self as ir, Diagnostic, DiagnosticLocation, Diagnostics, ResourceRef};
+use torii_mesh::{GatewayGroupView, ListenerPolicies};
+use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
+use torii_resource::tags::Tags;
+use torii_resource::{ResourceKey, kinds};
+
+use crate::kuma::certificate::CertificateCache;
+use crate::kuma::{ineffective, listener, policies};
+use crate::policy::{access_log, proxy_template, tracing};
+use crate::upstream::name;
+
+use clusters::ClusterCache;
+use diff::difference;
+use port::PortContext;
+use route_table::CachedRouteTable;
+use tcp::CachedTcpRoute;
+
+pub use proxy::ProxyTranslator;
+
+/// The IR of a gateway group, and what could not be translated.
+#[derive(Clone, Debug)]
+pub struct Translation {
+    /// What all proxies of the group share.
+    pub gateway: ir::Gateway,
+    /// Translates the rest for each proxy. It stays the same `Arc` while its results and the
+    /// gateway's listeners are unchanged.
+    pub proxies: Arc<ProxyTranslator>,
+    /// Configuration that is not served, and why. Sorted.
+    pub errors: Vec<Diagnostic>,
+    /// Warnings about configuration that is served, such as a backend without endpoints. Sorted.
+    pub notes: Vec<Diagnostic>,
+}
+
+/// Incrementally translates one gateway group. Unchanged nodes keep their `Arc`.
+///
+/// The cache never affects the output: after any sequence of views, the result equals that of a new
+/// translator. A view must not contain two routes with the same name and mesh, which the index
+/// guarantees.
+#[derive(Debug, Default)]
+pub struct Translator {
+    view: Option<Arc<GatewayGroupView>>,
+    /// Keyed by route table name, which includes the gateway name and the port.
+    route_tables: BTreeMap<Arc<str>, CachedRouteTable>,
+    /// Keyed by listener group name.
+    tcp_routes: BTreeMap<Arc<str>, CachedTcpRoute>,
+    clusters: ClusterCache,
+    certificates: CertificateCache,
+    secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
+    proxies: Arc<ProxyTranslator>,
+}
+
+/// Changes since the previous translation, other than those to virtual hosts and routes.
+struct ViewChanges {
+    changed_clusters: BTreeSet<Arc<str>>,
+    policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
+}
+
+impl Translator {
+    /// Translates a gateway group. A problem in one listener, route or backend is reported and does
+    /// not affect the others.
+    pub fn translate(&mut self, view: &Arc<GatewayGroupView>) -> Translation {
+        let previous = self.view.as_ref();
+        if previous.is_some_and(|previous| !can_reuse_cache(previous, view)) {
+            *self = Self::default();
+        }
+        let mut translation = self.update(view);
+        if self.clusters.has_name_conflict() {
+            // Two destinations have the same cluster name. Translate again with an empty cache, so
+            // that the winner does not depend on earlier views.
+            *self = Self::default();
+            translation = self.update(view);
+        }
+        self.view = Some(view.clone());
+        translation
+    }
+
+    fn update(&mut self, view: &GatewayGroupView) -> Translation {
+        let mut report = Diagnostics::default();
+        let changes = self.diff_view(view);
+        let mesh = &view.upstreams.mesh;
+        let resource = view
+            .gateway
+            .as_ref()
+            .map(|gateway| ResourceRef::from_key::<kinds::MeshGateway>(&gateway.key));
+        let (listeners, mut secrets) =
+            self.update_listeners(view, resource.as_ref(), &changes, &mut report);
+        self.clusters.flush(view, &changes.policies);
+
+        let own_ca = mesh.mtls().is_some() && self.clusters.any_in_mesh();
+        let mut chains = listeners.iter().flat_map(|listener| &listener.chains);
+        let all_cas = chains.any(|chain| chain.tls == ir::DownstreamTls::Mesh);
+        secrets.extend(secrets::trust_bundles(view, own_ca, all_cas, &mut report));
+        self.secrets = secrets::keep_unchanged(&self.secrets, secrets);
+
+        let service: Arc<str> = name::service(&view.tags).unwrap_or_default().into();
+        let log = policies::log(view).and_then(|log| access_log::backend(&log.spec, mesh));
+        let trace = policies::trace(view).and_then(|trace| tracing::backend(&trace.spec, mesh));
+        let proxies = ProxyTranslator {
+            mesh: mesh.name.clone(),
+            service: service.clone(),
+            listeners: listeners.into(),
+            log: log.cloned(),
+            trace: trace.cloned(),
+        };
+        if *self.proxies != proxies {
+            self.proxies = Arc::new(proxies);
+        }
+
+        let tables = self.route_tables.iter();
+        let gateway = ir::Gateway {
+            source: resource.map(|resource| resource.field("conf")),
+            mesh: mesh.name.clone(),
+            zone: view.upstreams.zone.clone(),
+            listeners: self.proxies.listeners.clone(),
+            route_tables: tables
+                .map(|(name, table)| (name.clone(), table.ir()))
+                .collect(),
+            clusters: self.clusters.clusters.clone(),
+            endpoints: self.clusters.endpoints.clone(),
+            secrets: self.secrets.clone(),
+            needs_identity: own_ca || all_cas,
+            rate_limits: policies::rate_limits(view),
+            collector: trace.and_then(|backend| collector(backend, &mesh.name, &mut report)),
+            patches: policies::template(view)
+                .map(|template| proxy_template::translate(template, &mut report)),
+            service,
+        };
+        ineffective::report(view, &mut report);
+        self.report_cached_diagnostics(&mut report);
+        let (errors, notes) = report.finish();
+        Translation {
+            gateway,
+            proxies: self.proxies.clone(),
+            errors,
+            notes,
+        }
+    }
+
+    /// Translates the listeners and their certificates, and updates their route tables.
+    fn update_listeners(
+        &mut self,
+        view: &GatewayGroupView,
+        gateway: Option<&ResourceRef>,
+        changes: &ViewChanges,
+        report: &mut Diagnostics,
+    ) -> (Vec<ir::Listener>, BTreeMap<ir::SecretName, ir::Secret>) {
+        let ports = listener::ports(view, report);
+        let active: BTreeSet<(&str, bool)> = ports
+            .iter()
+            .flat_map(|port| {
+                port.groups
+                    .iter()
+                    .map(|group| (&*group.routes, port.is_http()))
+            })
+            .collect();
+        let tables = self.route_tables.keys().map(|name| (name, true));
+        let tcp_routes = self.tcp_routes.keys().map(|name| (name, false));
+        let stale: Vec<Arc<str>> = tables
+            .chain(tcp_routes)
+            .filter(|(name, http)| !active.contains(&(&***name, *http)))
+            .map(|(name, _)| name.clone())
+            .collect();
+        for name in stale {
+            self.remove_group(&name);
+        }
+        self.certificates.mark_unused();
+        let (mut listeners, mut secrets) = (Vec::new(), BTreeMap::new());
+        if let Some(gateway) = gateway {
+            for port in &ports {
+                let context = PortContext {
+                    view,
+                    gateway,
+                    port,
+                    changes,
+                };
+                listeners.extend(self.translate_port(context, &mut secrets, report));
+            }
+        }
+        self.certificates.evict_unused();
+        (listeners, secrets)
+    }
+
+    /// Compares `view` with the previous view and marks the affected clusters as dirty.
+    fn diff_view(&mut self, view: &GatewayGroupView) -> ViewChanges {
+        let policies: BTreeMap<_, _> = view
+            .listeners
+            .iter()
+            .map(|listener| (listener.tags.clone(), listener.policies.clone()))
+            .collect();
+        let Some(previous) = &self.view else {
+            return ViewChanges {
+                changed_clusters: BTreeSet::new(),
+                policies,
+            };
+        };
+        for listener in &previous.listeners {
+            let current = policies.get(&listener.tags);
+            if current.is_some_and(|current| !Arc::ptr_eq(current, &listener.policies)) {
+                self.clusters.invalidate_policies(&listener.tags);
+            }
+        }
+        let all_changed = previous.upstreams.mesh != view.upstreams.mesh
+            || previous.upstreams.egresses != view.upstreams.egresses
+            || previous.upstreams.remote_ingress_count != view.upstreams.remote_ingress_count
+            || previous.upstreams.local_addresses != view.upstreams.local_addresses
+            || previous.upstreams.hosts != view.upstreams.hosts
+            || previous.upstreams.secrets != view.upstreams.secrets
+            || previous.upstreams.externals != view.upstreams.externals;
+        let local = difference(&previous.upstreams.services, &view.upstreams.services);
+        let remote = difference(
+            &previous.upstreams.remote_services,
+            &view.upstreams.remote_services,
+        );
+        let services: BTreeSet<Arc<str>> = local
+            .into_iter()
+            .map(|(service, _)| service)
+            .chain(remote.into_iter().map(|(service, _)| service))
+            .collect();
+        let changed_clusters = if all_changed {
+            self.clusters.invalidate_services(None, view)
+        } else if services.is_empty() {
+            BTreeSet::new()
+        } else {
+            self.clusters.invalidate_services(Some(&services), view)
+        };
+        ViewChanges {
+            changed_clusters,
+            policies,
+        }
+    }
+
+    /// Removes all cached state of a listener group.
+    fn remove_group(&mut self, group: &str) {
+        if let Some(table) = self.route_tables.remove(group) {
+            table.release_clusters(&mut self.clusters);
+        }
+        if let Some(route) = self.tcp_routes.remove(group) {
+            route.release_clusters(&mut self.clusters);
+        }
+    }
+
+    fn report_cached_diagnostics(&self, report: &mut Diagnostics) {
+        self.clusters.report(report);
+        let without_endpoints = self
+            .clusters
+            .any_without_endpoints()
+            .then_some(&self.clusters);
+        for (name, table) in &self.route_tables {
+            table.report(name, without_endpoints, report);
+        }
+        if let Some(clusters) = without_endpoints {
+            for (name, route) in &self.tcp_routes {
+                route.report_no_endpoints(name, clusters, report);
+            }
+        }
+    }
+}
+
+/// Returns whether the cache built for `previous` is valid for `view`.
+fn can_reuse_cache(previous: &GatewayGroupView, view: &GatewayGroupView) -> bool {
+    previous.tags == view.tags
+        && previous.upstreams.mesh.name == view.upstreams.mesh.name
+        && previous.upstreams.zone == view.upstreams.zone
+        && previous.upstreams.ipv6 == view.upstreams.ipv6
+}
+
+/// Returns the collector of a tracing backend, or reports why the backend is invalid.
+fn collector(
+    backend: &TracingBackend,
+    mesh: &str,
+    report: &mut Diagnostics,
+) -> Option<ir::Collector> {
+    match tracing::translate(backend, mesh, "") {
+        Ok((_, collector)) => Some(collector),
+        Err(reason) => {
+            let location = DiagnosticLocation {
+                xds_name: &tracing::cluster_name(backend),
+                resource: &ResourceKey::of::<kinds::Mesh>("", mesh),
+            };
+            report.error(location, "tracing.backends", reason);
+            None
+        }
+    }
+}

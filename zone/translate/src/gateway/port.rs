@@ -1,0 +1,214 @@
+//! Translates one port of a gateway into a listener, and updates the route tables and TCP routes of
+//! its filter chains.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::{
+    self as ir, DiagnosticLocation, Diagnostics, DownstreamTls, ResourceRef, SecretContent,
+    SecretName, Traffic,
+};
+use torii_mesh::GatewayGroupView;
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
+use torii_proto::torii::status::v1::Severity;
+
+use crate::gateway::route_table::CachedRouteTable;
+use crate::gateway::virtual_host::Context;
+use crate::gateway::{Translator, ViewChanges};
+use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
+use crate::kuma::{certificate, virtual_hosts};
+use crate::tls::covers_hostname;
+
+/// The inputs for translating a port.
+#[derive(Clone, Copy)]
+pub(super) struct PortContext<'a> {
+    pub(super) view: &'a GatewayGroupView,
+    /// The MeshGateway.
+    pub(super) gateway: &'a ResourceRef,
+    pub(super) port: &'a ListenerPort<'a>,
+    pub(super) changes: &'a ViewChanges,
+}
+
+impl Translator {
+    /// Translates a port and adds its certificates to `secrets`. A filter chain that cannot be
+    /// served is reported and omitted.
+    pub(super) fn translate_port(
+        &mut self,
+        context: PortContext<'_>,
+        secrets: &mut BTreeMap<SecretName, ir::Secret>,
+        report: &mut Diagnostics,
+    ) -> Option<ir::Listener> {
+        let PortContext { gateway, port, .. } = context;
+        let groups = port.groups.iter();
+        let groups: Vec<_> = groups
+            .map(|group| (group, self.resolve_tls(context, group, secrets, report)))
+            .collect();
+        let served: BTreeSet<&str> = groups
+            .iter()
+            .filter(|(_, tls)| tls.is_some())
+            .map(|(group, _)| &*group.hostname)
+            .collect();
+        let chains = groups.into_iter().filter_map(|(group, tls)| {
+            let Some(tls) = tls else {
+                self.remove_group(&group.routes);
+                return None;
+            };
+            Some(ir::Chain {
+                source: listener::source(gateway, group.listeners.first()?.1),
+                server_name: group.hostname.clone(),
+                tls,
+                traffic: self.update_traffic(context, group, &served, report)?,
+            })
+        });
+        let listeners = port.groups.iter().flat_map(|group| &group.listeners);
+        let (_, first) = listeners.min_by_key(|(_, listener)| listener.index)?;
+        Some(ir::Listener {
+            source: listener::source(gateway, first),
+            name: port.name.clone(),
+            port: port.number,
+            connection_limit: Some(port.connection_limit).filter(|limit| *limit > 0),
+            chains: chains.collect(),
+        })
+    }
+
+    /// Updates the route table or TCP route of a listener group. `served` contains the hostnames of
+    /// all served groups on the port. Returns `None` if the group cannot be served.
+    fn update_traffic(
+        &mut self,
+        PortContext {
+            view,
+            gateway,
+            port,
+            changes,
+        }: PortContext<'_>,
+        group: &ListenerGroup<'_>,
+        served: &BTreeSet<&str>,
+        report: &mut Diagnostics,
+    ) -> Option<Traffic> {
+        let name: Arc<str> = group.routes.as_str().into();
+        if port.is_http() {
+            let hosts = virtual_hosts::hosts(group, served, report);
+            let context = Context {
+                table: &name,
+                view,
+                gateway,
+                secure: port.is_secure(),
+                changed_clusters: &changes.changed_clusters,
+            };
+            let table = self.route_tables.entry(name.clone());
+            let table = table.or_insert_with(|| CachedRouteTable::new(&view.tags));
+            table.update(context, &hosts, &mut self.clusters);
+            return Some(Traffic::Http { route_table: name });
+        }
+        let cached = self.tcp_routes.entry(name).or_default();
+        let route = cached.update(group, view, &mut self.clusters, report);
+        // Envoy would accept a chain without upstreams and then close every connection
+        // (gateway-xds §5.2).
+        if route.is_none() {
+            report_no_route(view, port, group, report);
+        }
+        route.map(Traffic::Tcp)
+    }
+
+    /// Returns the TLS settings of a listener group, or `None` if the group cannot be served.
+    fn resolve_tls(
+        &mut self,
+        PortContext {
+            view,
+            gateway: resource,
+            port,
+            ..
+        }: PortContext<'_>,
+        group: &ListenerGroup<'_>,
+        secrets: &mut BTreeMap<SecretName, ir::Secret>,
+        report: &mut Diagnostics,
+    ) -> Option<DownstreamTls> {
+        if port.cross_mesh {
+            return Some(DownstreamTls::Mesh);
+        }
+        let (_, listener) = group.listeners.first()?;
+        let mode = listener
+            .spec
+            .tls
+            .as_ref()
+            .map_or(Mode::None, |tls| tls.mode());
+        match (port.protocol, mode) {
+            (Protocol::Https | Protocol::Tls, Mode::Terminate) => {}
+            (Protocol::Tls, Mode::Passthrough) => return Some(DownstreamTls::Passthrough),
+            _ => return Some(DownstreamTls::None),
+        }
+        let gateway = view.gateway.as_ref()?;
+        let location = DiagnosticLocation {
+            xds_name: &port.name,
+            resource: &gateway.key,
+        };
+        let field = format!("conf.listeners[{}].tls.certificates", listener.index);
+        let (mut names, mut errors, mut hosts) = (Vec::new(), Vec::new(), Vec::new());
+        let previous = gateway.last_known_good_listener(&listener.spec);
+        let previous = previous.map_or(&[][..], certificate::sources);
+        for (n, source) in certificate::sources(&listener.spec).iter().enumerate() {
+            let group = (&*group.routes, &*group.hostname);
+            let source = (n, source, previous.get(n));
+            let (found, error) = self.certificates.resolve(view, group, source);
+            errors.extend(error.map(|reason| (format!("{field}[{n}]"), reason)));
+            if let Some(found) = found {
+                secrets
+                    .entry(found.name.clone())
+                    .or_insert_with(|| ir::Secret {
+                        source: resource.field(format!("{field}[{n}]")),
+                        content: SecretContent::Certificate(found.certificate),
+                    });
+                names.push(found.name);
+                hosts.extend_from_slice(&found.hosts);
+            }
+        }
+        for (field, reason) in errors {
+            if names.is_empty() {
+                report.outage(location, field, reason);
+            } else {
+                report.error(location, field, reason);
+            }
+        }
+        if names.is_empty() {
+            let reason = "the listener is not served because it has no usable certificate";
+            report.outage(location, field, reason);
+            return None;
+        }
+        if !covers_hostname(&hosts, &group.hostname) {
+            hosts.sort();
+            hosts.dedup();
+            let covered = match hosts.join(", ") {
+                none if none.is_empty() => "none (no subject alternative names)".to_owned(),
+                hosts => hosts,
+            };
+            let reason = format!(
+                "no certificate matches {}, so clients will reject the connection; certificate hostnames: {covered}",
+                group.hostname
+            );
+            report.note_as(Severity::Degraded, location, field, reason);
+        }
+        Some(DownstreamTls::Terminate(names))
+    }
+}
+
+/// Reports that a group of TCP listeners has no backends.
+fn report_no_route(
+    view: &GatewayGroupView,
+    port: &ListenerPort<'_>,
+    group: &ListenerGroup<'_>,
+    report: &mut Diagnostics,
+) {
+    let Some(gateway) = &view.gateway else {
+        return;
+    };
+    let location = DiagnosticLocation {
+        xds_name: &port.name,
+        resource: &gateway.key,
+    };
+    for (_, listener) in &group.listeners {
+        let field = format!("conf.listeners[{}]", listener.index);
+        let reason = "the listener is not served because it has no TCP route with a backend";
+        report.note_as(Severity::Outage, location, field, reason);
+    }
+}

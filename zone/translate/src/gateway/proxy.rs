@@ -1,0 +1,117 @@
+//! Translates the settings that differ between the proxies of a gateway group: addresses, access
+//! logs and tracing.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
+use torii_mesh::GatewayProxy;
+use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TracingBackend};
+use torii_resource::{ResourceKey, kinds};
+
+use crate::policy::{access_log, tracing};
+
+/// The settings of a gateway group that are completed for each proxy.
+#[derive(Debug, Default, PartialEq)]
+pub struct ProxyTranslator {
+    pub(super) mesh: Arc<str>,
+    pub(super) service: Arc<str>,
+    pub(super) listeners: Arc<[ir::Listener]>,
+    pub(super) log: Option<LoggingBackend>,
+    pub(super) trace: Option<TracingBackend>,
+}
+
+impl ProxyTranslator {
+    /// Translates one proxy. `extra_addresses` are additional addresses to listen on, and
+    /// `log_pipe` is the pipe from which the proxy's agent reads access logs.
+    ///
+    /// An invalid address is reported for each listener. An unusable logging or tracing backend,
+    /// such as one that points to the proxy itself, is reported and omitted.
+    pub fn translate(
+        &self,
+        proxy: &GatewayProxy,
+        extra_addresses: &[IpAddr],
+        log_pipe: Option<&str>,
+        report: &mut Diagnostics,
+    ) -> ir::Proxy {
+        let dataplane = ResourceRef::of::<kinds::Dataplane>(&*proxy.id.mesh, &*proxy.id.name);
+        let addresses = self.addresses(proxy, extra_addresses, &dataplane.key(), report);
+        let local_addresses = proxy.local_addresses(self.served().map(|listener| listener.port));
+        let location = DiagnosticLocation {
+            xds_name: "all listeners",
+            resource: &ResourceKey::of::<kinds::Mesh>("", &self.mesh),
+        };
+        let origin = access_log::LogOrigin {
+            mesh: &self.mesh,
+            service: &self.service,
+            address: &proxy.address,
+            destination: "*",
+            direction: "INBOUND",
+            pipe: log_pipe,
+        };
+        let logs = self.log.as_ref().and_then(|backend| {
+            let logs = if access_log::points_to_proxy(backend, &local_addresses) {
+                Err(access_log::loop_error())
+            } else {
+                access_log::http(backend, &origin)
+                    .and_then(|http| Ok((http, access_log::tcp(backend, &origin)?)))
+            };
+            let field = format!("logging.backends[{}]", backend.name);
+            logs.map_err(|reason| report.error(location, field, reason))
+                .ok()
+        });
+        let tracing = self.trace.as_ref().and_then(|backend| {
+            if tracing::points_to_proxy(backend, &local_addresses) {
+                let field = format!("tracing.backends[{}]", backend.name);
+                report.error(location, field, tracing::loop_error());
+                return None;
+            }
+            // The group's translation reports an invalid backend.
+            let (tracing, _) = tracing::translate(backend, &self.mesh, &self.service).ok()?;
+            Some(tracing)
+        });
+        let (http_log, tcp_log) = logs.unzip();
+        ir::Proxy {
+            source: dataplane.field("networking"),
+            addresses,
+            http_log,
+            tcp_log,
+            tracing,
+        }
+    }
+
+    fn served(&self) -> impl Iterator<Item = &ir::Listener> {
+        self.listeners
+            .iter()
+            .filter(|listener| !listener.chains.is_empty())
+    }
+
+    fn addresses(
+        &self,
+        proxy: &GatewayProxy,
+        extra_addresses: &[IpAddr],
+        dataplane: &ResourceKey,
+        report: &mut Diagnostics,
+    ) -> Vec<IpAddr> {
+        match proxy.address.parse() {
+            Ok(primary) => {
+                let others = extra_addresses.iter().filter(|other| **other != primary);
+                [primary].into_iter().chain(others.copied()).collect()
+            }
+            Err(error) => {
+                let reason = format!(
+                    "cannot listen on '{}': {error}; use an IP address",
+                    proxy.address
+                );
+                for listener in self.served() {
+                    let location = DiagnosticLocation {
+                        xds_name: &listener.name,
+                        resource: dataplane,
+                    };
+                    report.outage(location, "networking.address", &reason);
+                }
+                Vec::new()
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Resolves the backends of a MeshGatewayRoute to cluster names (gateway-xds §3.6, §4.2).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_ir::name::UNRESOLVED_CLUSTER;
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, Source, Target};
+use torii_mesh::UpstreamView;
+use torii_proto::torii::status::v1::Severity;
+use torii_resource::tags::Tags;
+
+use crate::upstream::backend::{UpstreamKind, destination_info};
+use crate::upstream::name;
+
+/// A reference from a route to a cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterRef<'a> {
+    pub(crate) cluster: Arc<str>,
+    pub(crate) destination: &'a Tags,
+    /// Merged tags of the route's listener, which select the cluster's policies.
+    pub(crate) listener_tags: &'a Arc<Tags>,
+    pub(crate) position: BackendPosition,
+}
+
+/// The position of a backend in a MeshGatewayRoute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BackendPosition {
+    /// Rule index and backend index.
+    Http(usize, usize),
+    /// Rule index and filter index.
+    Mirror(usize, usize),
+    /// Rule index and backend index in a TCP route.
+    Tcp(usize, usize),
+}
+
+impl BackendPosition {
+    /// Returns the path of the backend in its route.
+    pub(crate) fn field(self) -> String {
+        match self {
+            Self::Http(rule, n) => format!("conf.http.rules[{rule}].backends[{n}]"),
+            Self::Mirror(rule, n) => format!("conf.http.rules[{rule}].filters[{n}].mirror.backend"),
+            Self::Tcp(rule, n) => format!("conf.tcp.rules[{rule}].backends[{n}]"),
+        }
+    }
+
+    /// Reports that this backend has no endpoints. `location` identifies the route table and the
+    /// route.
+    pub(crate) fn report_no_endpoints(
+        self,
+        location: DiagnosticLocation<'_>,
+        service: &str,
+        no_endpoints: NoEndpointsReason,
+        report: &mut Diagnostics,
+    ) {
+        let outcome = match self {
+            Self::Tcp(..) => "connections sent to it are closed",
+            Self::Mirror(..) => {
+                "mirrored requests are dropped, but the original requests are not affected"
+            }
+            Self::Http(..) => "requests sent to it fail with 503",
+        };
+        let reason = format!("service '{service}': {no_endpoints}; {outcome}");
+        let severity = match self {
+            Self::Mirror(..) => Severity::Notice,
+            // Same severity as when gateways report that all endpoints are unreachable (decision
+            // 008).
+            _ if no_endpoints.down => Severity::Outage,
+            Self::Http(..) | Self::Tcp(..) => Severity::Degraded,
+        };
+        report.note_as(severity, location, self.field() + ".destination", reason);
+    }
+}
+
+/// Resolves a destination of a listener's route, and appends the reference to `references`. A
+/// destination without a service is invalid.
+pub(crate) fn resolve<'a>(
+    upstreams: &UpstreamView,
+    (destination, listener_tags): (&'a Tags, &'a Arc<Tags>),
+    position: BackendPosition,
+    references: &mut Vec<ClusterRef<'a>>,
+) -> Target {
+    let service = name::service(destination).filter(|service| *service != UNRESOLVED_CLUSTER);
+    let Some(service) = service else {
+        return Target::Invalid;
+    };
+    let cluster: Arc<str> = name::cluster(service, destination, listener_tags).into();
+    references.push(ClusterRef {
+        cluster: cluster.clone(),
+        destination,
+        listener_tags,
+        position,
+    });
+    match destination_info(upstreams, destination).kind {
+        UpstreamKind::Mesh | UpstreamKind::Egress => Target::Mesh(cluster),
+        UpstreamKind::External => Target::External(cluster),
+    }
+}
+
+/// Sorts backends by cluster. Those with the same cluster are merged, and their weights are summed
+/// (choices §1).
+pub(crate) fn merge(backends: impl Iterator<Item = (Source, Target, u32)>) -> Vec<ir::Backend> {
+    let mut merged: BTreeMap<String, ir::Backend> = BTreeMap::new();
+    for (source, target, weight) in backends {
+        let backend = merged.entry(target.cluster().to_owned());
+        let backend = backend.or_insert(ir::Backend {
+            source,
+            target,
+            weight: 0,
+        });
+        backend.weight = backend.weight.saturating_add(weight);
+    }
+    let mut backends = Vec::with_capacity(merged.len());
+    backends.extend(merged.into_values());
+    backends
+}

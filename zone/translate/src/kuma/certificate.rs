@@ -1,0 +1,169 @@
+//! Resolves, parses and caches listener certificates (gateway-xds §7.1).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use torii_ir::{self as ir, SecretName};
+use torii_mesh::{GatewayGroupView, MissingSecretPolicy, SecretData};
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
+use torii_proto::kuma::system::v1alpha1::DataSource;
+use torii_proto::kuma::system::v1alpha1::data_source::Type;
+
+use crate::last_known_good;
+use crate::tls::{CertificateSource, ServerCertificate, secret_name};
+
+/// A certificate that Envoy accepts.
+#[derive(Clone, Debug)]
+pub(crate) struct Certificate {
+    pub(crate) name: SecretName,
+    pub(crate) certificate: Arc<ir::Certificate>,
+    /// Hostnames that the certificate is valid for.
+    pub(crate) hosts: Arc<[String]>,
+}
+
+impl Certificate {
+    fn new(source: &CertificateSource<'_>, mut parsed: ServerCertificate) -> Self {
+        Self {
+            name: secret_name(source, &parsed),
+            hosts: std::mem::take(&mut parsed.hosts).into(),
+            certificate: Arc::new(parsed.into()),
+        }
+    }
+}
+
+/// Caches parsed certificates so that each is parsed only once.
+#[derive(Debug, Default)]
+pub(crate) struct CertificateCache {
+    entries: BTreeMap<CacheKey, CachedCertificate>,
+}
+
+/// Cache key: a Secret name, or a listener group and the index of an inline certificate. The flag
+/// marks the last known good version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum CacheKey {
+    Secret(String, bool),
+    Inline(String, usize, bool),
+}
+
+#[derive(Debug)]
+struct CachedCertificate {
+    data: SecretData,
+    parsed: Result<Certificate, String>,
+    used: bool,
+}
+
+/// The certificate to serve, if any, and the error to report, if any.
+pub(crate) type CheckedCertificate = (Option<Certificate>, Option<String>);
+
+impl CertificateCache {
+    /// Marks all entries as unused. [`Self::evict_unused`] removes those that are not used before
+    /// it is called.
+    pub(crate) fn mark_unused(&mut self) {
+        self.entries
+            .values_mut()
+            .for_each(|cached| cached.used = false);
+    }
+
+    /// Removes the entries that have not been used since [`Self::mark_unused`].
+    pub(crate) fn evict_unused(&mut self) {
+        self.entries.retain(|_, cached| cached.used);
+    }
+
+    /// Resolves one certificate of a listener.
+    ///
+    /// `group` is the name of the listener group and `hostname` is the hostname that it serves.
+    /// `previous` is the data source at the same position in the last version whose inline
+    /// certificates were valid.
+    pub(crate) fn resolve(
+        &mut self,
+        view: &GatewayGroupView,
+        (group, hostname): (&str, &str),
+        (position, source, previous): (usize, &DataSource, Option<&DataSource>),
+    ) -> CheckedCertificate {
+        let fail = |reason: String| (None, Some(reason));
+        match &source.r#type {
+            Some(Type::Secret(name)) => match view.upstreams.secrets.get(name.as_str()) {
+                Some(data) => self.read_secret(name, data),
+                None if view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder => {
+                    (Some(placeholder(name)), None)
+                }
+                None => fail(format!(
+                    "Secret {}/{name} not found: create it",
+                    view.upstreams.mesh.name
+                )),
+            },
+            Some(Type::Inline(_) | Type::InlineString(_)) => {
+                let versions = [Some(source), previous];
+                last_known_good::parse_first_valid(versions.into_iter().flatten(), |source| {
+                    let is_previous =
+                        previous.is_some_and(|previous| std::ptr::eq(previous, source));
+                    let key = CacheKey::Inline(group.to_owned(), position, is_previous);
+                    self.read_inline(key, hostname, source)
+                })
+            }
+            Some(Type::File(path)) => fail(format!(
+                "file data source '{path}' is not supported because it would be read on the zone control plane's host: use 'secret'"
+            )),
+            None => fail("data source has to be chosen: use 'secret'".to_owned()),
+        }
+    }
+
+    fn read_inline(
+        &mut self,
+        key: CacheKey,
+        hostname: &str,
+        source: &DataSource,
+    ) -> Result<Certificate, String> {
+        let hostnames = [hostname];
+        let (text, source) = match &source.r#type {
+            Some(Type::Inline(bytes)) => (&bytes[..], CertificateSource::Inline(&hostnames)),
+            Some(Type::InlineString(text)) => {
+                (text.as_bytes(), CertificateSource::InlineString(&hostnames))
+            }
+            _ => return Err("data source is not inline".to_owned()),
+        };
+        self.parse_cached(key, &Bytes::copy_from_slice(text), source)
+    }
+
+    fn read_secret(&mut self, name: &str, data: &SecretData) -> CheckedCertificate {
+        last_known_good::parse_secret(data, |text| {
+            let key = CacheKey::Secret(name.to_owned(), text != data.bytes());
+            self.parse_cached(key, text, CertificateSource::Secret(name))
+        })
+    }
+
+    fn parse_cached(
+        &mut self,
+        key: CacheKey,
+        text: &Bytes,
+        source: CertificateSource<'_>,
+    ) -> Result<Certificate, String> {
+        if let Some(cached) = self.entries.get_mut(&key)
+            && cached.data.bytes() == text
+        {
+            cached.used = true;
+            return cached.parsed.clone();
+        }
+        let parsed = ServerCertificate::parse(text).map(|parsed| Certificate::new(&source, parsed));
+        let cached = CachedCertificate {
+            data: SecretData::new(text.clone()),
+            parsed: parsed.clone(),
+            used: true,
+        };
+        self.entries.insert(key, cached);
+        parsed
+    }
+}
+
+/// Returns a placeholder for a Secret that was not provided (choices §2).
+fn placeholder(name: &str) -> Certificate {
+    let certificate = ServerCertificate::placeholder(&format!("of Secret {name}"));
+    Certificate::new(&CertificateSource::Secret(name), certificate)
+}
+
+/// Returns the certificate data sources of a listener.
+pub(crate) fn sources(listener: &Listener) -> &[DataSource] {
+    listener.tls.as_ref().map_or(&[], |tls| &tls.certificates)
+}

@@ -1,0 +1,153 @@
+//! Reports policies and routes that select a gateway but have no effect
+//! (policies §4.9, §4.13, §4.10, §4.11).
+
+use std::collections::BTreeMap;
+
+use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_mesh::{GatewayGroupView, IndexedRoute, MeshSettings};
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
+use torii_resource::kinds::{self, TrafficRoute, VirtualOutbound};
+use torii_resource::tags::match_rank;
+use torii_resource::{ResourceKey, defaults};
+
+use crate::kuma::hostname;
+use crate::kuma::policies;
+use crate::policy::{access_log, tracing};
+
+/// Reports each policy that has no effect, ordered by kind and name. These are policies whose kind
+/// does not apply to builtin gateways, and policies that refer to a backend that the mesh does not
+/// define.
+///
+/// The default TrafficRoute is not reported because every mesh has one.
+pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
+    let mesh = &view.upstreams.mesh;
+    let mut note = |resource: &ResourceKey, field: &str, reason: &str| {
+        let location = DiagnosticLocation {
+            xds_name: "all resources",
+            resource,
+        };
+        report.note(location, field, reason);
+    };
+    let log = policies::log(view);
+    if let Some(log) = log.filter(|log| access_log::backend(&log.spec, mesh).is_none()) {
+        let reason = "logging backend not found in the Mesh, so nothing is logged: add it to logging.backends or use an existing backend";
+        note(&log.key, "conf.backend", reason);
+    }
+    for route in view.policies::<TrafficRoute>() {
+        if !defaults::is_default_route(&route.key, &route.spec) {
+            let reason = "has no effect on builtin gateways: use a MeshGatewayRoute instead";
+            note(&route.key, "sources", reason);
+        }
+    }
+    let trace = policies::trace(view);
+    if let Some(trace) = trace.filter(|policy| tracing::backend(&policy.spec, mesh).is_none()) {
+        let reason = "tracing backend not found in the Mesh, so nothing is traced: add it to tracing.backends or use an existing backend";
+        note(&trace.key, "conf.backend", reason);
+    }
+    for outbound in view.policies::<VirtualOutbound>() {
+        let reason = "has no effect on builtin gateways: they have no outbounds";
+        note(&outbound.key, "selectors", reason);
+    }
+    report_mesh(mesh, report);
+    report_routes(view, report);
+}
+
+/// Reports routes that select listeners of this gateway but match none of them by protocol or
+/// hostname.
+fn report_routes(view: &GatewayGroupView, report: &mut Diagnostics) {
+    let mut routes: BTreeMap<&str, Attachment<'_>> = BTreeMap::new();
+    for listener in &view.listeners {
+        let http = matches!(listener.spec.protocol(), Protocol::Http | Protocol::Https);
+        let hostname = hostname::normalize(&listener.spec.hostname);
+        for route in &listener.routes {
+            let attachment = routes.entry(&route.name);
+            let attachment = attachment.or_insert_with(|| Attachment::new(route));
+            if http == route.http().is_some() {
+                attachment.protocol_matches = true;
+                attachment.unmatched.retain(|(_, route_hostname)| {
+                    let is_disjoint = |hostname: &String| {
+                        !hostname::covers(route_hostname, hostname)
+                            && !hostname::covers(hostname, route_hostname)
+                    };
+                    hostname.as_ref().is_some_and(is_disjoint)
+                });
+            }
+        }
+    }
+    for Attachment {
+        route,
+        protocol_matches,
+        hostname_count,
+        unmatched,
+    } in routes.into_values()
+    {
+        let location = DiagnosticLocation {
+            xds_name: "all listeners",
+            resource: &route.key,
+        };
+        if !protocol_matches {
+            let reason = "has no effect: no selected listener has a matching protocol (http needs HTTP or HTTPS, tcp needs TCP or TLS)";
+            report.note(location, "selectors", reason);
+        } else if unmatched.len() == hostname_count && hostname_count > 0 {
+            let reason = "has no effect: no selected listener matches any of these hostnames";
+            report.note(location, "conf.http.hostnames", reason);
+        } else if !unmatched.is_empty() && !selects_other_gateway(route, view) {
+            for (i, route_hostname) in unmatched {
+                let reason = format!(
+                    "{route_hostname} is not served: no selected listener matches this hostname"
+                );
+                report.note(location, format!("conf.http.hostnames[{i}]"), reason);
+            }
+        }
+    }
+}
+
+/// Returns whether one of the route's selectors matches no listener of this gateway. Such a
+/// selector targets another gateway, which may serve the hostnames that are unmatched here.
+fn selects_other_gateway(route: &IndexedRoute, view: &GatewayGroupView) -> bool {
+    route.selectors.iter().any(|selector| {
+        let mut listeners = view.listeners.iter();
+        !listeners.any(|listener| match_rank(selector, &*listener.tags).is_some())
+    })
+}
+
+/// How a route matches the listeners that it selects.
+struct Attachment<'a> {
+    route: &'a IndexedRoute,
+    /// Whether any selected listener has the route's protocol.
+    protocol_matches: bool,
+    /// Number of valid hostnames in the route.
+    hostname_count: usize,
+    /// Hostnames that match no listener, with their indexes.
+    unmatched: Vec<(usize, String)>,
+}
+
+impl<'a> Attachment<'a> {
+    fn new(route: &'a IndexedRoute) -> Self {
+        let hostnames = route.http().map_or(&[][..], |http| &http.hostnames);
+        let hostnames = hostnames.iter().enumerate();
+        let unmatched: Vec<_> = hostnames
+            .filter_map(|(i, hostname)| Some((i, hostname::normalize(hostname)?)))
+            .collect();
+        Self {
+            route,
+            protocol_matches: false,
+            hostname_count: unmatched.len(),
+            unmatched,
+        }
+    }
+}
+
+/// Reports Mesh settings that have no effect.
+fn report_mesh(mesh: &MeshSettings, report: &mut Diagnostics) {
+    let metrics = mesh.spec.metrics.as_ref();
+    if metrics.is_none_or(|metrics| metrics.backends.is_empty()) {
+        return;
+    }
+    let location = DiagnosticLocation {
+        xds_name: "all resources",
+        resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
+    };
+    let reason = "has no effect: proxies do not expose a separate metrics port";
+    report.note(location, "metrics.backends", reason);
+}

@@ -1,0 +1,69 @@
+//! Translates the routes of a TCP or TLS listener into one set of weighted backends (gateway-xds
+//! §5.1, §5.2).
+
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
+use torii_mesh::UpstreamView;
+use torii_resource::ResourceKey;
+use torii_resource::kinds::MeshGatewayRoute;
+
+use crate::kuma::backend::{self, BackendPosition, ClusterRef};
+use crate::kuma::listener::ListenerGroup;
+use crate::kuma::policies;
+use crate::upstream::name;
+
+/// Translates the routes of a listener group. Returns `None` if no backend receives traffic. Also
+/// returns the cluster references, each with its route.
+///
+/// If no backend of a rule has a weight, each gets weight 1. Otherwise backends with weight 0 are
+/// skipped (choices §1).
+pub(crate) fn translate<'a>(
+    group: &ListenerGroup<'a>,
+    upstreams: &UpstreamView,
+    report: &mut Diagnostics,
+) -> (Option<ir::TcpRoute>, Vec<(&'a ResourceKey, ClusterRef<'a>)>) {
+    let (mut backends, mut destinations, mut references) = (Vec::new(), Vec::new(), Vec::new());
+    for (_, listener) in &group.listeners {
+        for route in &listener.routes {
+            let resource = ResourceRef::from_key::<MeshGatewayRoute>(&route.key);
+            let mut route_references = Vec::new();
+            let rules = route.tcp().map_or(&[][..], |tcp| &tcp.rules);
+            for (i, rule) in rules.iter().enumerate() {
+                let all_unset = rule.backends.iter().all(|backend| backend.weight == 0);
+                for (n, spec) in rule.backends.iter().enumerate() {
+                    let position = BackendPosition::Tcp(i, n);
+                    let weight = if all_unset { 1 } else { spec.weight };
+                    if name::service(&spec.destination).is_none() {
+                        let location = DiagnosticLocation {
+                            xds_name: &group.routes,
+                            resource: &route.key,
+                        };
+                        let reason = "mandatory tag \"kuma.io/service\" is missing: this backend receives no connections";
+                        report.error(location, position.field(), reason);
+                    } else if weight > 0 {
+                        let destination = (&spec.destination, &listener.tags);
+                        let target = backend::resolve(
+                            upstreams,
+                            destination,
+                            position,
+                            &mut route_references,
+                        );
+                        backends.push((resource.field(position.field()), target, weight));
+                        destinations.push((&spec.destination, &*listener.policies));
+                    }
+                }
+            }
+            references.extend(
+                route_references
+                    .into_iter()
+                    .map(|found| (&route.key, found)),
+            );
+        }
+    }
+    let (max_connect_attempts, idle_timeout) = policies::tcp(destinations.into_iter());
+    let route = (!backends.is_empty()).then(|| ir::TcpRoute {
+        backends: backend::merge(backends.into_iter()),
+        max_connect_attempts,
+        idle_timeout,
+    });
+    (route, references)
+}

@@ -1,0 +1,238 @@
+//! Decides when the last known good version of a resource is served because the current version is
+//! invalid.
+//!
+//! These functions are pure. The store uses them to retain old versions in the same write as the
+//! change, so all replicas with the same state serve the same configuration (decision 013).
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::Bytes;
+
+use torii_mesh::{IndexedExternalService, IndexedRoute, SecretData};
+use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
+use torii_proto::kuma::system::v1alpha1::DataSource;
+use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::mesh_ca::{self, CaDataSource};
+use torii_resource::{Kind as _, Resource, kinds};
+
+use crate::kuma::certificate;
+use crate::kuma::route::is_valid;
+use crate::tls::{CaBundle, ServerCertificate};
+use crate::upstream::external;
+
+/// Returns whether the `previous` version of a resource is still needed because `current` is
+/// invalid. For Secrets, see [`SecretUse`].
+pub fn is_needed(previous: &Resource, current: &Resource) -> bool {
+    match current.key.kind.as_str() {
+        kind if kind == kinds::MeshGatewayRoute::DESCRIPTOR.name => {
+            needs_previous_route(previous, current)
+        }
+        kind if kind == kinds::MeshGateway::DESCRIPTOR.name => {
+            needs_previous_certificate(previous, current)
+        }
+        kind if kind == kinds::ExternalService::DESCRIPTOR.name => {
+            needs_previous_tls(previous, current)
+        }
+        _ => false,
+    }
+}
+
+/// Returns whether an invalid route falls back to its previous version as a whole.
+fn needs_previous_route(previous: &Resource, current: &Resource) -> bool {
+    let Ok(current) = IndexedRoute::decode(current) else {
+        return false;
+    };
+    if is_valid(&current) {
+        return false;
+    }
+    let Ok(previous) = IndexedRoute::decode(previous) else {
+        return false;
+    };
+    let (Some(new), Some(old)) = (current.http(), previous.http()) else {
+        return false;
+    };
+    // The old rules must not be served for selectors or hostnames that they were not written for.
+    current.selectors == previous.selectors && new.hostnames == old.hostnames && is_valid(&previous)
+}
+
+/// Returns whether an inline listener certificate is invalid and the previous one at the same
+/// position was valid.
+fn needs_previous_certificate(previous: &Resource, current: &Resource) -> bool {
+    let certificates = |gateway: &Resource| {
+        let gateway = gateway.decode::<kinds::MeshGateway>().unwrap_or_default();
+        let listeners = gateway.conf.unwrap_or_default().listeners;
+        let positions = listeners.into_iter().flat_map(|listener| {
+            let sources = certificate::sources(&listener).iter().enumerate();
+            let sources = sources.filter_map(|(n, source)| {
+                let is_valid_cert = ServerCertificate::parse(inline_data(source)?).is_ok();
+                Some(((listener.port, listener.hostname.clone(), n), is_valid_cert))
+            });
+            sources.collect::<Vec<_>>()
+        });
+        positions.collect::<BTreeMap<_, _>>()
+    };
+    let current = certificates(current);
+    let mut invalid = current
+        .into_iter()
+        .filter(|(_, is_valid_cert)| !is_valid_cert)
+        .peekable();
+    invalid.peek().is_some() && {
+        let previous = certificates(previous);
+        invalid.any(|(position, _)| previous.get(&position) == Some(&true))
+    }
+}
+
+/// Returns whether an ExternalService's inline TLS settings are invalid and the previous ones were
+/// valid.
+fn needs_previous_tls(previous: &Resource, current: &Resource) -> bool {
+    let tls_state = |resource| {
+        let service = IndexedExternalService::decode(resource).ok()?;
+        let tls = service
+            .tls
+            .as_ref()
+            .filter(|_| service.secrets.is_empty())?;
+        let (host, _) = service.host_and_port()?;
+        let is_usable = external::has_usable_tls(host, tls, &|_| None);
+        Some((service.tags, is_usable))
+    };
+    // Different tags make it a different service.
+    tls_state(current)
+        .is_some_and(|(tags, is_usable)| !is_usable && tls_state(previous) == Some((tags, true)))
+}
+
+/// One way in which the proxies of a mesh use its Secrets.
+pub struct SecretUse(Purpose);
+
+enum Purpose {
+    /// Certificate and key of a listener.
+    Listener(String),
+    /// Certificates of the mesh CA.
+    Ca(String),
+    /// Certificates and key for TLS to an ExternalService at this host.
+    External(String, Box<Tls>),
+}
+
+impl SecretUse {
+    /// Returns the uses of Secrets by a MeshGateway, an ExternalService or a Mesh.
+    pub fn for_resource(resource: &Resource) -> Vec<Self> {
+        let purposes = match resource.key.kind.as_str() {
+            kind if kind == kinds::MeshGateway::DESCRIPTOR.name => listener_purposes(resource),
+            kind if kind == kinds::ExternalService::DESCRIPTOR.name => {
+                external_purpose(resource).into_iter().collect()
+            }
+            kind if kind == kinds::Mesh::DESCRIPTOR.name => {
+                ca_purpose(resource).into_iter().collect()
+            }
+            _ => Vec::new(),
+        };
+        purposes.into_iter().map(Self).collect()
+    }
+
+    /// Returns the names of the Secrets that are used together.
+    pub fn secrets(&self) -> Vec<&str> {
+        match &self.0 {
+            Purpose::Listener(name) | Purpose::Ca(name) => vec![name],
+            Purpose::External(_, tls) => {
+                let sources = [&tls.ca_cert, &tls.client_cert, &tls.client_key];
+                sources
+                    .into_iter()
+                    .flatten()
+                    .filter_map(secret_name)
+                    .collect()
+            }
+        }
+    }
+
+    /// Returns whether the Secrets are valid for this use. `contents` looks up a Secret by name.
+    pub fn is_satisfied(&self, contents: impl Fn(&str) -> Option<Bytes>) -> bool {
+        match &self.0 {
+            Purpose::Listener(name) => {
+                contents(name).is_some_and(|pem| ServerCertificate::parse(&pem).is_ok())
+            }
+            Purpose::Ca(name) => contents(name).is_some_and(|pem| CaBundle::parse(&pem).is_ok()),
+            Purpose::External(host, tls) => external::has_usable_tls(host, tls, &contents),
+        }
+    }
+}
+
+impl fmt::Debug for SecretUse {
+    /// Omits inline data, which can be a private key.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SecretUse").field(&self.secrets()).finish()
+    }
+}
+
+fn listener_purposes(resource: &Resource) -> Vec<Purpose> {
+    let gateway = resource.decode::<kinds::MeshGateway>().unwrap_or_default();
+    let listeners = gateway.conf.unwrap_or_default().listeners;
+    let sources = listeners.iter().flat_map(certificate::sources);
+    let names = sources.filter_map(secret_name);
+    names
+        .map(|name| Purpose::Listener(name.to_owned()))
+        .collect()
+}
+
+fn external_purpose(resource: &Resource) -> Option<Purpose> {
+    let external = IndexedExternalService::decode(resource).ok()?;
+    let (host, _) = external.host_and_port()?;
+    let host = host.to_owned();
+    Some(Purpose::External(host, Box::new(external.tls?)))
+}
+
+fn ca_purpose(resource: &Resource) -> Option<Purpose> {
+    let mesh = resource.decode::<kinds::Mesh>().ok()?;
+    let backend = mesh_ca::enabled_backend(&mesh)?;
+    let ca = mesh_ca::parse_backend(&resource.key.name, 0, backend).ok()?;
+    match ca.certificate {
+        CaDataSource::Secret(key) => Some(Purpose::Ca(key.name)),
+        CaDataSource::Inline(_) => None,
+    }
+}
+
+fn inline_data(source: &DataSource) -> Option<&[u8]> {
+    match &source.r#type {
+        Some(Type::Inline(bytes)) => Some(bytes),
+        Some(Type::InlineString(text)) => Some(text.as_bytes()),
+        _ => None,
+    }
+}
+
+fn secret_name(source: &DataSource) -> Option<&str> {
+    match &source.r#type {
+        Some(Type::Secret(name)) => Some(name),
+        _ => None,
+    }
+}
+
+/// Parses a secret, falling back to its last known good version. Returns the value to serve, if
+/// any, and the error of the current version, if it is invalid.
+pub fn parse_secret<T>(
+    data: &SecretData,
+    parse: impl FnMut(&Bytes) -> Result<T, String>,
+) -> (Option<T>, Option<String>) {
+    parse_first_valid(
+        [data.bytes()].into_iter().chain(data.last_known_good()),
+        parse,
+    )
+}
+
+/// Parses versions in order and returns the first valid one, along with the error of the first
+/// version if it was invalid. The error says whether a fallback is being served.
+pub(crate) fn parse_first_valid<V, T>(
+    versions: impl IntoIterator<Item = V>,
+    mut parse: impl FnMut(V) -> Result<T, String>,
+) -> (Option<T>, Option<String>) {
+    let mut first_error = None;
+    for version in versions {
+        match parse(version) {
+            Ok(parsed) => {
+                let first_error = first_error
+                    .map(|reason: String| reason + "; serving the last known good version");
+                return (Some(parsed), first_error);
+            }
+            Err(reason) => first_error = first_error.or(Some(reason)),
+        }
+    }
+    (None, first_error)
+}

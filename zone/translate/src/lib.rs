@@ -1,0 +1,26 @@
+//! Translates resources into the [IR](torii_ir), and reports what cannot be served.
+//!
+//! [`Translator`] turns the index's view of a gateway group into an [`ir::Gateway`]. The `kuma`
+//! module holds the rules of Kuma's API: listeners, hostnames, routes and policy selection. The
+//! `gateway` module assembles their results and caches them, so that the cost of a translation is
+//! proportional to the change.
+//!
+//! Sidecars, zone ingresses and zone egresses have no complete IR yet. Their renderers call
+//! [`policy`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
+//!
+//! Pure: no I/O, clock, randomness or unordered maps. This crate imports no Envoy message.
+//!
+//! [`ir::Gateway`]: torii_ir::Gateway
+
+mod gateway;
+mod kuma;
+pub mod last_known_good;
+pub mod outbound;
+pub mod policy;
+pub mod tls;
+pub mod upstream;
+
+pub use gateway::{ProxyTranslator, Translation, Translator};
+
+#[cfg(test)]
+mod testing;

@@ -1,0 +1,94 @@
+//! Resolves the outbounds of a sidecar to rules and destinations (mesh-traffic §2.3).
+
+mod model;
+mod rule;
+mod target;
+
+use torii_ir::Diagnostics;
+use torii_mesh::{MeshSettings, Protocol, SidecarView, UpstreamView};
+use torii_resource::tags::Tags;
+
+use crate::upstream::backend::{self, DestinationInfo, ServiceInfo};
+use crate::upstream::policies::SidecarPolicies;
+
+pub use model::{ServedOutbound, inbound_has_listener, outbounds};
+pub use target::{OutboundTarget, WeightedDestination};
+
+/// Resolves the outbounds of one sidecar.
+#[derive(Clone, Copy, Debug)]
+pub struct OutboundResolver<'a> {
+    /// The policies that select the sidecar.
+    pub policies: SidecarPolicies<'a>,
+}
+
+impl<'a> OutboundResolver<'a> {
+    /// Creates the resolver of a proxy with these tag sets. Returns `None` if the proxy has no
+    /// outbounds.
+    pub fn new(view: &'a SidecarView, tag_sets: &'a [&'a Tags]) -> Option<Self> {
+        let policies = SidecarPolicies {
+            client: view.outbound.as_ref()?,
+            proxy: tag_sets,
+        };
+        Some(Self { policies })
+    }
+
+    /// Resolves the destinations of an outbound and reports invalid rules. Returns `None` if its
+    /// TrafficRoute has no default destination.
+    pub fn target(
+        &self,
+        outbound: ServedOutbound<'_>,
+        report: &mut Diagnostics,
+    ) -> Option<OutboundTarget<'a>> {
+        OutboundTarget::resolve(self.policies.select(outbound.service), outbound, report)
+    }
+
+    /// Returns the upstream view and the properties of a destination. Returns `None` for a mesh
+    /// that no outbound references.
+    pub fn destination_info(
+        &self,
+        weighted: &WeightedDestination,
+    ) -> Option<(&'a UpstreamView, DestinationInfo)> {
+        let upstream = match &weighted.mesh {
+            None => &self.policies.client.upstreams,
+            // A TrafficRoute may reference a mesh that no outbound does. That mesh's gateways are
+            // then not in the view.
+            Some(mesh) => {
+                &self
+                    .policies
+                    .client
+                    .cross_mesh
+                    .get(mesh.as_str())?
+                    .upstreams
+            }
+        };
+        Some((
+            upstream,
+            backend::destination_info(upstream, &weighted.destination),
+        ))
+    }
+
+    /// Returns the common protocol of all destinations, or TCP if any is unknown.
+    ///
+    /// A destination that never had endpoints is ignored, and one that lost its endpoints keeps its
+    /// last known protocol. The protocol of a cross-mesh gateway is unknown here, and the proxy
+    /// cannot see into TLS that the client originates (mesh-traffic §2.3, §5.5).
+    pub fn protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
+        let protocols = target
+            .destinations()
+            .flat_map(|weighted| match weighted.mesh {
+                Some(_) => vec![None],
+                None => ServiceInfo::lookup(&self.policies.client.upstreams, &weighted.destination)
+                    .protocols(&weighted.destination),
+            });
+        Protocol::common(protocols).unwrap_or(Protocol::Tcp)
+    }
+}
+
+/// Returns whether applications may connect to destinations outside the mesh.
+pub fn is_passthrough_enabled(mesh: &MeshSettings) -> bool {
+    let networking = mesh.spec.networking.as_ref();
+    let outbound = networking.and_then(|networking| networking.outbound.as_ref());
+    outbound
+        .and_then(|outbound| outbound.passthrough)
+        .unwrap_or(true)
+}

@@ -1,0 +1,211 @@
+//! Resolves the destinations of an outbound: its own service, unless a TrafficRoute overrides it
+//! (mesh-traffic §2.3, policies §4.9).
+
+use std::sync::Arc;
+
+use torii_ir::{Balancer, DiagnosticLocation, Diagnostics, OutboundRule, ResourceRef};
+use torii_proto::kuma::mesh::v1alpha1::traffic_route::Split;
+use torii_resource::ResourceKey;
+use torii_resource::kinds::TrafficRoute;
+use torii_resource::policy::Policy;
+use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
+
+use crate::outbound::model::ServedOutbound;
+use crate::outbound::rule;
+use crate::policy::load_balancer;
+use crate::upstream::name;
+
+const NO_WEIGHT: &str = "at least one destination must have a weight greater than 0";
+
+/// The routing rules and destinations of an outbound.
+#[derive(Debug)]
+pub struct OutboundTarget<'a> {
+    /// The TrafficRoute that applies, if any.
+    pub route: Option<&'a ResourceKey>,
+    /// HTTP rules in order, each with its destinations. The first match wins.
+    pub rules: Vec<(OutboundRule, Vec<WeightedDestination>)>,
+    /// Destinations of traffic that matches no rule.
+    pub default_destinations: Vec<WeightedDestination>,
+    /// Load balancing policy. `None` means round robin.
+    pub balancer: Option<Balancer>,
+}
+
+/// A destination and its relative weight.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WeightedDestination {
+    /// Name of the Envoy cluster.
+    pub cluster: Arc<str>,
+    /// Destination tags, without `kuma.io/mesh`.
+    pub destination: Tags,
+    /// The mesh of a cross-mesh gateway. `None` for a service in the proxy's own mesh.
+    pub mesh: Option<String>,
+    /// Always greater than zero.
+    pub weight: u32,
+}
+
+impl WeightedDestination {
+    /// Returns the name of the service.
+    pub fn service(&self) -> &str {
+        name::service(&self.destination).unwrap_or_default()
+    }
+}
+
+impl<'a> OutboundTarget<'a> {
+    /// Resolves the target of an outbound. Without a TrafficRoute, traffic goes to the outbound's
+    /// own service, as in Kuma 2.6 and later.
+    ///
+    /// Invalid rules are reported and skipped. Returns `None` if the TrafficRoute has no default
+    /// destination.
+    pub(super) fn resolve(
+        route: Option<&'a Policy<TrafficRoute>>,
+        outbound: ServedOutbound<'_>,
+        report: &mut Diagnostics,
+    ) -> Option<Self> {
+        let Some((route, conf)) = route.and_then(|route| Some((route, route.spec.conf.as_ref()?)))
+        else {
+            return Some(Self {
+                route: route.map(|route| &route.key),
+                rules: Vec::new(),
+                default_destinations: vec![weighted_destination(outbound.tags.clone(), 1)],
+                balancer: None,
+            });
+        };
+        let location = DiagnosticLocation {
+            xds_name: &outbound.listener_name(),
+            resource: &route.key,
+        };
+        let mut rules = Vec::new();
+        for (index, spec) in conf.http.iter().enumerate() {
+            let path = format!("conf.http[{index}]");
+            let source = ResourceRef::from_key::<TrafficRoute>(&route.key).field(path.clone());
+            let destinations = split_destinations(&spec.split, &spec.destination, outbound.tags);
+            match rule::translate(spec, source) {
+                Err((field, reason)) => report.error(location, format!("{path}.{field}"), reason),
+                Ok(_) if destinations.is_empty() => {
+                    report.error(location, format!("{path}.split"), NO_WEIGHT)
+                }
+                Ok(rule) => rules.push((rule, destinations)),
+            }
+        }
+        let default_destinations =
+            split_destinations(&conf.split, &conf.destination, outbound.tags);
+        if default_destinations.is_empty() {
+            report.error(location, "conf.split", NO_WEIGHT);
+            return None;
+        }
+        Some(Self {
+            route: Some(&route.key),
+            rules,
+            default_destinations,
+            balancer: conf
+                .load_balancer
+                .as_ref()
+                .and_then(load_balancer::translate),
+        })
+    }
+
+    /// Returns all destinations, possibly with duplicates.
+    pub fn destinations(&self) -> impl Iterator<Item = &WeightedDestination> {
+        let rules = self.rules.iter().flat_map(|(_, destinations)| destinations);
+        self.default_destinations.iter().chain(rules)
+    }
+}
+
+fn split_destinations(split: &[Split], single: &Tags, outbound: &Tags) -> Vec<WeightedDestination> {
+    if split.is_empty() {
+        return vec![weighted_destination(resolve_tags(single, outbound), 1)];
+    }
+    let entries = split.iter().filter_map(|entry| {
+        let weight = entry.weight.unwrap_or_default();
+        (weight > 0)
+            .then(|| weighted_destination(resolve_tags(&entry.destination, outbound), weight))
+    });
+    entries.collect()
+}
+
+/// Resolves a destination's tags. Missing and wildcard tags take their values from the outbound.
+fn resolve_tags(destination: &Tags, outbound: &Tags) -> Tags {
+    let explicit = destination.iter().filter(|(_, value)| *value != ANY);
+    let mut tags = outbound.clone();
+    tags.extend(explicit.map(|(key, value)| (key.clone(), value.clone())));
+    tags
+}
+
+fn weighted_destination(mut tags: Tags, weight: u32) -> WeightedDestination {
+    let service = tags.get(SERVICE).cloned().unwrap_or_default();
+    let mut cluster = name::cluster(&service, &tags, &Tags::new());
+    let mesh = tags.remove(MESH);
+    if let Some(mesh) = &mesh {
+        cluster = format!("{cluster}_{mesh}");
+    }
+    WeightedDestination {
+        cluster: Arc::from(cluster),
+        destination: tags,
+        mesh,
+        weight,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_proto::kuma::mesh::v1alpha1::traffic_route::Conf;
+
+    use super::*;
+
+    fn tags(pairs: &[(&str, &str)]) -> Tags {
+        pairs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect()
+    }
+
+    fn traffic_route(conf: Conf) -> Policy<TrafficRoute> {
+        let resource = crate::testing::resource("{type: TrafficRoute, name: route}");
+        let mut policy = Policy::<TrafficRoute>::decode(&resource).unwrap();
+        policy.spec.conf = Some(conf);
+        policy
+    }
+
+    fn resolve<'a>(route: Option<&'a Policy<TrafficRoute>>, tags: &Tags) -> OutboundTarget<'a> {
+        let outbound = ServedOutbound::for_vip("240.0.0.1", 80, tags);
+        OutboundTarget::resolve(route, outbound, &mut Diagnostics::default()).unwrap()
+    }
+
+    #[test]
+    fn wildcard_route_keeps_outbound_destination() {
+        let outbound = tags(&[(SERVICE, "gw"), (MESH, "mesh-b")]);
+        let any = traffic_route(Conf {
+            destination: tags(&[(SERVICE, "*")]),
+            ..Conf::default()
+        });
+        for route in [None, Some(&any)] {
+            let target = resolve(route, &outbound);
+            let [only] = &target.default_destinations[..] else {
+                panic!("{target:?}")
+            };
+            // Known value from the Kuma spec (mesh-traffic §2.4).
+            assert_eq!(&*only.cluster, "gw-4f0cf0c27888ace4_mesh-b");
+            assert_eq!(only.mesh.as_deref(), Some("mesh-b"));
+            assert_eq!(only.destination, tags(&[(SERVICE, "gw")]));
+        }
+    }
+
+    #[test]
+    fn split_drops_zero_weights_and_keeps_outbound_tags() {
+        let entry = |version: &str, weight| Split {
+            weight: Some(weight),
+            destination: tags(&[(SERVICE, "*"), ("version", version)]),
+        };
+        let route = traffic_route(Conf {
+            split: vec![entry("v1", 90), entry("v2", 10), entry("v3", 0)],
+            ..Conf::default()
+        });
+        let target = resolve(Some(&route), &tags(&[(SERVICE, "backend"), ("team", "a")]));
+        let found: Vec<_> = target
+            .destinations()
+            .map(|destination| (destination.destination.clone(), destination.weight))
+            .collect();
+        let expected = |version| tags(&[(SERVICE, "backend"), ("team", "a"), ("version", version)]);
+        assert_eq!(found, [(expected("v1"), 90), (expected("v2"), 10)]);
+    }
+}

@@ -1,0 +1,59 @@
+//! Translates Kuma's source/destination policies into IR nodes, with one module per policy
+//! (policies §4). The caller selects the policies that apply.
+//!
+//! A policy may arrive over KDS from a control plane whose validation is less strict than Torii's,
+//! so these modules never produce a value that Envoy would reject. They omit the value, or return
+//! an error if omitting it would change the meaning of the policy.
+
+pub mod access_log;
+pub mod circuit_breaker;
+pub mod fault_injection;
+pub mod health_check;
+pub mod load_balancer;
+pub mod proxy_template;
+pub mod rate_limit;
+pub mod retry;
+pub mod timeout;
+pub mod tracing;
+
+use torii_ir::{Duration, HeaderAction, HeaderEdit, ResourceRef, Source};
+use torii_resource::Kind;
+use torii_resource::policy::Policy;
+
+/// Returns the source for a field of a policy.
+fn source<K: Kind>(policy: &Policy<K>, field: &'static str) -> Source {
+    ResourceRef::from_key::<K>(&policy.key).field(field)
+}
+
+/// Converts a duration, which may be zero. Returns `None` if Envoy would reject it.
+fn duration(value: prost_types::Duration) -> Option<Duration> {
+    Duration::new(value.seconds, value.nanos)
+}
+
+/// Converts a duration for a field in which Envoy rejects zero.
+fn positive_duration(value: Option<prost_types::Duration>) -> Option<Duration> {
+    duration(value?)?.nonzero()
+}
+
+/// Converts a header that a policy adds, or returns `None` if Envoy would reject it. `append`
+/// keeps existing values.
+pub(crate) fn header_edit(name: &str, value: &str, append: bool) -> Option<HeaderEdit> {
+    let action = if append {
+        HeaderAction::Add
+    } else {
+        HeaderAction::Set
+    };
+    HeaderEdit::new(name, value, action).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, duration, positive_duration};
+
+    #[test]
+    fn zero_is_valid_but_not_positive() {
+        let zero = prost_types::Duration::default();
+        assert_eq!(duration(zero), Some(Duration::ZERO));
+        assert_eq!(positive_duration(Some(zero)), None);
+    }
+}

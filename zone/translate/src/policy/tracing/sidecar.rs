@@ -1,0 +1,61 @@
+//! Translates the tracing settings of a sidecar, per traffic direction.
+
+use torii_ir as ir;
+use torii_mesh::SidecarView;
+use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
+use torii_resource::kinds::TrafficTrace;
+use torii_resource::policy;
+
+use crate::policy::tracing;
+
+/// The tracing backend that applies to a sidecar.
+#[derive(Clone, Copy, Debug)]
+pub struct Tracer<'a> {
+    backend: &'a TracingBackend,
+    mesh: &'a str,
+    /// Whether the collector address points to the proxy itself.
+    is_loop: bool,
+}
+
+impl<'a> Tracer<'a> {
+    /// Returns the sidecar's tracer, or `None` if no TrafficTrace selects it or the mesh does not
+    /// define the backend.
+    pub fn for_sidecar(view: &'a SidecarView) -> Option<Self> {
+        let traces = view.policies::<TrafficTrace>();
+        let selected = policy::for_proxy(traces, &view.proxy.tag_sets())?;
+        let backend = tracing::backend(&selected.spec, &view.mesh)?;
+        Some(Self {
+            backend,
+            mesh: &view.mesh.name,
+            is_loop: tracing::points_to_proxy(backend, &view.proxy.local_addresses()),
+        })
+    }
+
+    /// Returns the settings for one direction, such as `INBOUND`. Returns `None` if the backend is
+    /// unusable, in which case [`Self::collector`] gives the reason.
+    pub fn settings(&self, service: &str, direction: &str) -> Option<ir::Tracing> {
+        if self.is_loop {
+            return None;
+        }
+        let service = tracing::span_service_name(self.backend, service, direction);
+        let (tracing, _) = tracing::translate(self.backend, self.mesh, &service).ok()?;
+        Some(tracing)
+    }
+
+    /// Returns the name of the collector's cluster.
+    pub fn cluster_name(&self) -> String {
+        tracing::cluster_name(self.backend)
+    }
+
+    /// Returns the collector.
+    ///
+    /// # Errors
+    /// Returns the reason why the backend is unusable.
+    pub fn collector(&self) -> Result<ir::Collector, String> {
+        if self.is_loop {
+            return Err(tracing::loop_error());
+        }
+        let (_, collector) = tracing::translate(self.backend, self.mesh, "")?;
+        Ok(collector)
+    }
+}

@@ -1,0 +1,10 @@
+//! Translates a destination into a cluster and its endpoints, from a mesh's
+//! [`UpstreamView`](torii_mesh::UpstreamView) (gateway-xds §4).
+
+pub mod backend;
+pub mod cluster;
+pub(crate) mod external;
+pub mod name;
+pub mod policies;
+pub mod resolve;
+pub mod sni;

@@ -1,0 +1,214 @@
+//! Translates a destination into a cluster. There is one per combination of destination and
+//! listener tags (gateway-xds §4.1-§4.9).
+
+use std::net::IpAddr;
+
+use torii_ir::name::trim_trailing_dot;
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstream};
+use torii_mesh::{Protocol, UpstreamView};
+use torii_resource::kinds::{CircuitBreaker, HealthCheck, Mesh};
+use torii_resource::tags::{SERVICE, Tags};
+
+use crate::policy::{circuit_breaker, health_check};
+use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
+use crate::upstream::policies::PolicySource;
+use crate::upstream::{external, name, resolve, sni};
+
+/// Service name in the identity of a zone egress.
+const ZONE_EGRESS: &str = "zone-egress";
+
+/// The inputs for translating a cluster that a route references.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterSpec<'a> {
+    /// Name of the cluster.
+    pub name: &'a str,
+    /// The tags that select the endpoints, including the service.
+    pub destination: &'a Tags,
+    /// How the destination is reached.
+    pub info: DestinationInfo,
+    /// Whether any HTTP route references the cluster. If not, only TCP routes do.
+    pub http: bool,
+    /// The policies of the traffic's source.
+    pub policy_source: PolicySource<'a>,
+}
+
+/// Translates a cluster and, if it is in the mesh, its endpoints. Reports an error and returns
+/// `None` if the cluster cannot be served.
+pub fn translate(
+    view: &UpstreamView,
+    spec: ClusterSpec<'_>,
+    report: &mut Diagnostics,
+) -> Option<(ir::Cluster, Option<ir::Endpoints>)> {
+    let ClusterSpec {
+        name,
+        destination,
+        info,
+        policy_source,
+        ..
+    } = spec;
+    let (upstream, endpoints) = match info.kind {
+        UpstreamKind::Mesh | UpstreamKind::Egress => (
+            mesh_upstream(view, spec, report)?,
+            Some(resolve::endpoints(
+                view,
+                (name, destination),
+                info.kind,
+                report,
+            )),
+        ),
+        UpstreamKind::External => (external::upstream(view, name, destination, report)?, None),
+    };
+    let protocol = if spec.http {
+        info.protocol
+    } else {
+        Protocol::Tcp
+    };
+    let health_check = policy_source.select::<HealthCheck>(destination);
+    let cluster = ir::Cluster {
+        service: name::service(destination).unwrap_or_default().to_owned(),
+        tags: destination
+            .iter()
+            .filter(|(key, _)| *key != SERVICE)
+            .collect(),
+        protocol: match protocol {
+            Protocol::Http => ir::Protocol::Http1,
+            Protocol::Http2 | Protocol::Grpc => ir::Protocol::Http2,
+            Protocol::Tcp | Protocol::Kafka => ir::Protocol::Tcp,
+        },
+        timeouts: policy_source.timeouts(destination, protocol).upstream,
+        circuit_breaker: circuit_breaker::translate(
+            &policy_source.layers::<CircuitBreaker>(destination),
+        ),
+        health_check: health_check
+            .and_then(|policy| health_check::translate(policy, common_hostname(&upstream))),
+        balancer: policy_source.balancer().cloned(),
+        upstream,
+    };
+    Some((cluster, endpoints))
+}
+
+fn mesh_upstream(
+    view: &UpstreamView,
+    spec: ClusterSpec<'_>,
+    report: &mut Diagnostics,
+) -> Option<Upstream> {
+    let through_egress = spec.info.kind == UpstreamKind::Egress;
+    let mut tls = None;
+    if view.mesh.mtls().is_some() {
+        let mesh = &view.mesh.name;
+        let source = ResourceRef::of::<Mesh>("", mesh.clone()).field("mtls");
+        let service = name::service(spec.destination).unwrap_or_default();
+        let sni = sni::sni(service, spec.destination, mesh).inspect_err(|reason| {
+            let location = DiagnosticLocation {
+                xds_name: spec.name,
+                resource: &source.resource.key(),
+            };
+            report.error(location, "mtls", reason);
+        });
+        let peer = if through_egress { ZONE_EGRESS } else { service };
+        tls = Some(ir::MeshTls {
+            sni: sni.ok()?,
+            source,
+            own_mesh: view.own_mesh.clone(),
+            peer_mesh: mesh.clone(),
+            peer_id: format!("spiffe://{mesh}/{peer}"),
+        });
+    }
+    let egress_host = through_egress.then(|| egress_host(view, spec.destination));
+    Some(Upstream::Mesh {
+        tls,
+        egress_host: egress_host.flatten(),
+    })
+}
+
+/// Returns the hostname that the egress sets as the Host header, which it does for an
+/// ExternalService that uses HTTP and has a DNS name (gateway-xds §3.5).
+fn egress_host(view: &UpstreamView, destination: &Tags) -> Option<String> {
+    let matched = ServiceInfo::lookup(view, destination).matching_externals(destination);
+    backend::external_protocol(&matched).filter(|protocol| protocol.is_http())?;
+    let (host, _) = matched.first()?.host_and_port()?;
+    dns_name(host).map(str::to_owned)
+}
+
+/// Returns the DNS name that all endpoints of an external cluster share. Its health checks send
+/// that name, because external services recognize only their own hostnames.
+fn common_hostname(upstream: &Upstream) -> Option<&str> {
+    let Upstream::External { endpoints, .. } = upstream else {
+        return None;
+    };
+    let mut hosts = endpoints.iter().map(|external| &external.endpoint.host);
+    let first = hosts.next()?;
+    dns_name(first).filter(|_| hosts.all(|host| host == first))
+}
+
+/// Returns `host` without a trailing dot, unless it is an IP address.
+fn dns_name(host: &str) -> Option<&str> {
+    host.parse::<IpAddr>()
+        .is_err()
+        .then(|| trim_trailing_dot(host))
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_mesh::ListenerPolicies;
+
+    use super::*;
+    use crate::testing::{gateway_view, mtls_mesh};
+
+    /// Translates version 1 of a service in a mesh with mTLS, for an HTTP route.
+    fn translated(service: &str, kind: UpstreamKind, protocol: Protocol) -> Option<ir::Cluster> {
+        let view = gateway_view("{port: 80, protocol: HTTP}", [mtls_mesh("m")]);
+        let spec = ClusterSpec {
+            name: "cluster",
+            destination: &Tags::from([
+                (SERVICE.to_owned(), service.to_owned()),
+                ("version".to_owned(), "1".to_owned()),
+            ]),
+            info: DestinationInfo { kind, protocol },
+            http: true,
+            policy_source: PolicySource::Listener(&ListenerPolicies::default()),
+        };
+        let mut report = Diagnostics::default();
+        let cluster = translate(&view.upstreams, spec, &mut report);
+        assert_eq!(report.is_clean(), cluster.is_some());
+        cluster.map(|(cluster, _)| cluster)
+    }
+
+    #[test]
+    fn peer_is_service_or_zone_egress() {
+        for (kind, peer) in [
+            (UpstreamKind::Mesh, "spiffe://m/echo"),
+            (UpstreamKind::Egress, "spiffe://m/zone-egress"),
+        ] {
+            let cluster = translated("echo", kind, Protocol::Http).unwrap();
+            let Upstream::Mesh { tls: Some(tls), .. } = &cluster.upstream else {
+                panic!("{cluster:?}");
+            };
+            assert_eq!(tls.peer_id, peer);
+            assert_eq!(tls.sni, "echo{mesh=m,version=1}");
+            assert_eq!((&*tls.own_mesh, &*tls.peer_mesh), ("m", "m"));
+        }
+    }
+
+    #[test]
+    fn cluster_with_overlong_sni_is_not_served() {
+        assert_eq!(
+            translated(&"a".repeat(250), UpstreamKind::Mesh, Protocol::Http),
+            None
+        );
+    }
+
+    #[test]
+    fn grpc_uses_http2_and_kafka_uses_tcp() {
+        for (protocol, expected) in [
+            (Protocol::Http, ir::Protocol::Http1),
+            (Protocol::Http2, ir::Protocol::Http2),
+            (Protocol::Grpc, ir::Protocol::Http2),
+            (Protocol::Tcp, ir::Protocol::Tcp),
+            (Protocol::Kafka, ir::Protocol::Tcp),
+        ] {
+            let cluster = translated("echo", UpstreamKind::Mesh, protocol).unwrap();
+            assert_eq!(cluster.protocol, expected, "{protocol:?}");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Translates ExternalServices into the endpoints of a cluster outside the mesh (gateway-xds §4.7).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use torii_ir::name::trim_trailing_dot;
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstream};
+use torii_mesh::{IndexedExternalService, MissingSecretPolicy, SecretData, UpstreamView};
+use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
+use torii_proto::kuma::system::v1alpha1::DataSource;
+use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::kinds::ExternalService;
+use torii_resource::tags::{EXTERNAL_SERVICE, Tags};
+
+use crate::last_known_good;
+use crate::tls::{CaBundle, ServerCertificate};
+use crate::upstream::backend::ServiceInfo;
+use crate::upstream::sni::MAX_SNI_BYTES;
+
+type FieldError = (String, String);
+
+/// The contents of a data source, or `None` for a Secret that is unavailable in offline translation.
+type SourceContents = Option<Bytes>;
+
+/// Selects the current or the last known good contents of a Secret.
+type SecretVersion = fn(&SecretData) -> &Bytes;
+
+/// Returns the ExternalServices that match `destination`, ordered by name. One with an invalid
+/// address or invalid TLS settings is reported and skipped. Returns `None` if none is left.
+pub(super) fn upstream(
+    view: &UpstreamView,
+    cluster: &str,
+    destination: &Tags,
+    report: &mut Diagnostics,
+) -> Option<Upstream> {
+    let mut endpoints = Vec::new();
+    for service in ServiceInfo::lookup(view, destination).matching_externals(destination) {
+        let mut error_field = None;
+        let (served, error) =
+            last_known_good::parse_first_valid(versions(service), |(service, secrets)| {
+                endpoint(view, service, secrets).map_err(|(field, reason)| {
+                    error_field.get_or_insert(field);
+                    reason
+                })
+            });
+        if let (Some(field), Some(reason)) = (error_field, error) {
+            let location = DiagnosticLocation {
+                xds_name: cluster,
+                resource: &service.key,
+            };
+            report.error(location, field, reason);
+        }
+        endpoints.extend(served);
+    }
+    (!endpoints.is_empty()).then_some(Upstream::External {
+        endpoints,
+        ipv6: view.ipv6,
+    })
+}
+
+/// Returns the versions of an ExternalService to try, in order: the current one, the current one
+/// with last known good Secrets, and its last known good version.
+fn versions(
+    service: &Arc<IndexedExternalService>,
+) -> impl Iterator<Item = (&Arc<IndexedExternalService>, SecretVersion)> {
+    let current: SecretVersion = SecretData::bytes;
+    let last_good: SecretVersion = SecretData::last_valid_bytes;
+    let previous = service
+        .last_known_good
+        .iter()
+        .map(move |previous| (previous, current));
+    [(service, current), (service, last_good)]
+        .into_iter()
+        .chain(previous)
+}
+
+/// Translates one version of an ExternalService. `version` selects the contents of its Secrets.
+fn endpoint(
+    view: &UpstreamView,
+    service: &IndexedExternalService,
+    version: SecretVersion,
+) -> Result<ir::ExternalEndpoint, FieldError> {
+    const ADDRESS: &str = "networking.address";
+    let (host, port) = service.host_and_port().ok_or_else(|| {
+        let reason = format!("invalid address '{}': must be HOST:PORT", service.address);
+        (ADDRESS.to_owned(), reason)
+    })?;
+    // `hosts` contains the hostnames that resolve to the proxy's own host.
+    let resolved = view.hosts.get(host).map_or(host, |address| address);
+    if let Some(loop_reason) = view.local_addresses.loop_reason(resolved, port) {
+        let reason = format!("'{}' {}", service.address, loop_reason.reason());
+        return Err((ADDRESS.to_owned(), reason));
+    }
+    let secret = |name: &str| match view.secrets.get(name) {
+        Some(data) => Ok(Some(version(data).clone())),
+        None if view.missing_secrets == MissingSecretPolicy::Placeholder => Ok(None),
+        None => Err(format!(
+            "Secret {}/{name} not found: create it",
+            view.mesh.name
+        )),
+    };
+    let tls = service
+        .tls
+        .as_ref()
+        .map(|tls| originate_tls(host, tls, &secret));
+    let tls = tls
+        .transpose()
+        .map_err(|(field, reason)| (format!("networking.tls.{field}"), reason))?;
+    let mut tags = service.tags.clone();
+    if tls.is_some() {
+        // Two ExternalServices with the same tags may have different TLS settings.
+        tags.extend([(EXTERNAL_SERVICE, &service.key.name)]);
+    }
+    let endpoint = ir::Endpoint {
+        host: host.to_owned(),
+        port,
+        weight: 1,
+        tags,
+        source: ResourceRef::from_key::<ExternalService>(&service.key).field(ADDRESS),
+    };
+    Ok(ir::ExternalEndpoint { endpoint, tls })
+}
+
+/// Returns whether a valid TLS context can be built for this host. `contents` looks up a Secret by
+/// name.
+pub(crate) fn has_usable_tls(
+    host: &str,
+    tls: &Tls,
+    contents: &dyn Fn(&str) -> Option<Bytes>,
+) -> bool {
+    let secret = |name: &str| contents(name).map(Some).ok_or_else(String::new);
+    originate_tls(host, tls, &secret).is_ok()
+}
+
+/// Translates the `networking.tls` settings. A Secret that is unavailable in offline translation is
+/// replaced by a placeholder.
+///
+/// # Errors
+/// Returns the field under `networking.tls` and the reason if Envoy would reject it.
+fn originate_tls(
+    host: &str,
+    tls: &Tls,
+    secret: &dyn Fn(&str) -> Result<SourceContents, String>,
+) -> Result<ir::OriginateTls, (&'static str, String)> {
+    let load = |field: &'static str, source: &Option<DataSource>| {
+        let loaded = source
+            .as_ref()
+            .map(|source| load_data_source(source, secret));
+        loaded.transpose().map_err(|reason| (field, reason))
+    };
+    let ca = load("caCert", &tls.ca_cert)?;
+    let certificate = load("clientCert", &tls.client_cert)?;
+    let key = load("clientKey", &tls.client_key)?;
+
+    let host = trim_trailing_dot(host);
+    let dns_host = Some(host).filter(|host| host.parse::<IpAddr>().is_err());
+    let server_name = tls.server_name.as_deref().filter(|name| !name.is_empty());
+    let sni = server_name.or(dns_host).unwrap_or_default();
+    if sni.len() > MAX_SNI_BYTES {
+        let reason = format!(
+            "the server name (SNI) is {} bytes long, but Envoy allows at most {MAX_SNI_BYTES}",
+            sni.len()
+        );
+        return Err(("serverName", reason));
+    }
+    let ca = match ca {
+        None => None,
+        Some(Some(pem)) => Some(CaBundle::parse(&pem).map_err(|reason| ("caCert", reason))?),
+        Some(None) => Some(CaBundle::placeholder()),
+    };
+    // The certificate and the key are only used together.
+    let client = match certificate.zip(key) {
+        None => None,
+        Some((Some(certificate), Some(key))) => {
+            Some(ServerCertificate::parse_client(&certificate, &key)?)
+        }
+        Some(_) => Some(ServerCertificate::placeholder("of the client")),
+    };
+    let subject_name = server_name.unwrap_or(host);
+    Ok(ir::OriginateTls {
+        sni: sni.to_owned(),
+        allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
+        validation: ca.map(|ca| ir::ServerValidation {
+            ca: ca.as_str().to_owned(),
+            subject_name: (!tls.skip_hostname_verification).then(|| subject_name.to_owned()),
+        }),
+        client_certificate: client.map(ir::Certificate::from),
+    })
+}
+
+fn load_data_source(
+    source: &DataSource,
+    secret: &dyn Fn(&str) -> Result<SourceContents, String>,
+) -> Result<SourceContents, String> {
+    match &source.r#type {
+        Some(Type::Secret(name)) => secret(name),
+        Some(Type::Inline(bytes)) => Ok(Some(bytes.clone().into())),
+        Some(Type::InlineString(text)) => Ok(Some(text.clone().into_bytes().into())),
+        Some(Type::File(path)) => Err(format!(
+            "file data source '{path}' is not supported because it would be read on the zone control plane's host: use 'secret'"
+        )),
+        None => Err("data source has to be chosen: use 'secret'".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,259 @@
+//! Resolves a destination that is reached through the mesh to its endpoints: local Dataplanes,
+//! ingresses of other zones, or the ZoneEgress (gateway-xds §4.10, mesh-traffic §3).
+//!
+//! An invalid address is reported and skipped, because Envoy would reject the whole load
+//! assignment.
+
+use std::net::IpAddr;
+
+use torii_ir::{
+    DiagnosticLocation, Diagnostics, Endpoint, Endpoints, NoEndpointsReason, ResourceRef,
+};
+use torii_mesh::{Egress, LocalAddresses, UpstreamView};
+use torii_resource::tags::{Tags, match_rank};
+use torii_resource::{CompactMap, kinds};
+
+use crate::upstream::backend::{self, ServiceInfo, UpstreamKind};
+
+/// Maximum weight of an endpoint. Envoy sums the weights of a locality in 32 bits.
+const MAX_WEIGHT: u32 = 1 << 20;
+
+/// Returns the endpoints of a cluster that is reached through the mesh, with the zone to prefer.
+pub fn endpoints(
+    upstream: &UpstreamView,
+    (cluster, destination): (&str, &Tags),
+    kind: UpstreamKind,
+    report: &mut Diagnostics,
+) -> Endpoints {
+    let endpoints = addresses(upstream, (cluster, destination), kind, report);
+    let prefers_zone = upstream.mesh.prefers_local_zone() && !upstream.zone.is_empty();
+    let reason = || no_endpoints_reason(upstream, ServiceInfo::lookup(upstream, destination));
+    Endpoints {
+        preferred_zone: prefers_zone.then(|| upstream.zone.clone()),
+        no_endpoints: endpoints.is_empty().then(reason),
+        endpoints,
+    }
+}
+
+/// Returns the sorted endpoints of the destination's cluster.
+pub fn addresses(
+    upstream: &UpstreamView,
+    (cluster, destination): (&str, &Tags),
+    kind: UpstreamKind,
+    report: &mut Diagnostics,
+) -> Vec<Endpoint> {
+    let info = ServiceInfo::lookup(upstream, destination);
+    if kind == UpstreamKind::Egress {
+        return merge_duplicates(through_egress(upstream, destination, info));
+    }
+    let selector = backend::other_tags(destination);
+    let matches_tags = |tags: &CompactMap| match_rank(&selector, tags).is_some();
+    let mut addresses = local_endpoints(upstream, cluster, info, matches_tags, report);
+    addresses.extend(merge_duplicates(remote_endpoints(
+        upstream,
+        cluster,
+        info,
+        matches_tags,
+        report,
+    )));
+    addresses.sort_unstable();
+    addresses
+}
+
+/// Returns the endpoints in the local zone.
+///
+/// Each ingress address of a remote zone is weighted with all instances in that zone. To
+/// compensate, each local endpoint is weighted by the number of ingress addresses
+/// (mesh-traffic §3.1).
+fn local_endpoints(
+    upstream: &UpstreamView,
+    cluster: &str,
+    info: ServiceInfo<'_>,
+    matches_tags: impl Fn(&CompactMap) -> bool,
+    report: &mut Diagnostics,
+) -> Vec<Endpoint> {
+    let ingress_count = upstream
+        .mesh
+        .mtls()
+        .map_or(0, |_| upstream.remote_ingress_count);
+    let ready = info.service.map_or(&[][..], |service| &service.endpoints);
+    let ready = ready.iter().filter(|endpoint| matches_tags(&endpoint.tags));
+    let validator = EndpointValidator {
+        local_addresses: &upstream.local_addresses,
+        cluster,
+    };
+    let found = ready.filter_map(|endpoint| {
+        let dataplane = ResourceRef::of::<kinds::Dataplane>(
+            upstream.mesh.name.clone(),
+            endpoint.dataplane.clone(),
+        );
+        let endpoint = Endpoint {
+            host: resolve_host(upstream, &endpoint.address).to_owned(),
+            port: endpoint.port,
+            weight: ingress_count.clamp(1, MAX_WEIGHT),
+            tags: endpoint.tags.clone(),
+            source: dataplane.field("networking.address"),
+        };
+        validator.check(endpoint, "networking.inbound", report)
+    });
+    found.collect()
+}
+
+/// Returns the endpoints that lead to other zones: their ingresses, or the local egress, which
+/// forwards to them. Empty without mTLS, because an ingress routes by SNI.
+fn remote_endpoints(
+    upstream: &UpstreamView,
+    cluster: &str,
+    info: ServiceInfo<'_>,
+    matches_tags: impl Fn(&CompactMap) -> bool,
+    report: &mut Diagnostics,
+) -> Vec<Endpoint> {
+    let remote_service = info.remote.filter(|_| upstream.mesh.mtls().is_some());
+    let remotes = remote_service.map_or(&[][..], |service| &service.remotes);
+    let remotes = remotes.iter().filter(|remote| matches_tags(&remote.tags));
+    if upstream.mesh.uses_zone_egress() {
+        return remotes
+            .flat_map(|remote| egress_endpoints(&upstream.egresses, &remote.tags))
+            .collect();
+    }
+    let validator = EndpointValidator {
+        local_addresses: &upstream.local_addresses,
+        cluster,
+    };
+    let found = remotes.filter_map(|remote| {
+        let ingress = ResourceRef::of::<kinds::ZoneIngress>("", remote.ingress.clone());
+        let endpoint = Endpoint {
+            host: resolve_host(upstream, &remote.address).to_owned(),
+            port: remote.port,
+            weight: remote.instances.min(MAX_WEIGHT),
+            tags: remote.tags.clone(),
+            source: ingress.field("networking.advertisedAddress"),
+        };
+        validator.check(endpoint, "networking.advertisedPort", report)
+    });
+    found.collect()
+}
+
+/// Returns the egress endpoints for each matching ExternalService (gateway-xds §4.10).
+fn through_egress(
+    upstream: &UpstreamView,
+    destination: &Tags,
+    info: ServiceInfo<'_>,
+) -> Vec<Endpoint> {
+    let externals = info.matching_externals(destination).into_iter();
+    externals
+        .flat_map(|external| egress_endpoints(&upstream.egresses, &external.tags))
+        .collect()
+}
+
+/// Returns one endpoint with these tags for each egress.
+pub fn egress_endpoints(egresses: &[Egress], tags: &CompactMap) -> impl Iterator<Item = Endpoint> {
+    egresses.iter().map(|egress| Endpoint {
+        host: egress.address.clone(),
+        port: egress.port,
+        weight: 1,
+        tags: tags.clone(),
+        source: ResourceRef::of::<kinds::ZoneEgress>("", egress.name.clone())
+            .field("networking.address"),
+    })
+}
+
+/// Merges endpoints with the same address and sums their weights. Envoy would keep only the first,
+/// with its own weight (mesh-traffic §3.4).
+fn merge_duplicates(mut addresses: Vec<Endpoint>) -> Vec<Endpoint> {
+    addresses.sort_unstable();
+    addresses.dedup_by(|next, merged| {
+        let same = (&next.host, next.port) == (&merged.host, merged.port);
+        if same {
+            merged.weight = merged.weight.saturating_add(next.weight).min(MAX_WEIGHT);
+        }
+        same
+    });
+    addresses
+}
+
+/// Returns the resolved IP address of a hostname, or `host` itself if there is none.
+fn resolve_host<'a>(upstream: &'a UpstreamView, host: &'a str) -> &'a str {
+    upstream.hosts.get(host).map_or(host, |address| address)
+}
+
+/// Validates the endpoint addresses of one cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct EndpointValidator<'a> {
+    /// The proxy's own addresses.
+    pub local_addresses: &'a LocalAddresses,
+    /// Name of the cluster.
+    pub cluster: &'a str,
+}
+
+impl EndpointValidator<'_> {
+    /// Returns the endpoint if it is usable, and reports it if not. `port_field` is the path of the
+    /// port in the endpoint's resource.
+    ///
+    /// Envoy rejects the whole load assignment if one address is not an IP address or one port is
+    /// invalid. An endpoint must also not point back to the proxy, because registering it would
+    /// expose services that are meant only for the proxy's host.
+    pub fn check(
+        self,
+        endpoint: Endpoint,
+        port_field: &str,
+        report: &mut Diagnostics,
+    ) -> Option<Endpoint> {
+        let (host, port) = (&endpoint.host, endpoint.port);
+        let host_field = &*endpoint.source.field;
+        let (field, reason) = if !(1..=65_535).contains(&port) {
+            (port_field, format!("{port} is not a valid port"))
+        } else if host.parse::<IpAddr>().is_err() {
+            let reason = format!(
+                "endpoint skipped: '{host}' is not an IP address and has not been resolved to one"
+            );
+            (host_field, reason)
+        } else if let Some(loop_reason) = self.local_addresses.registered_loop_reason(host, port) {
+            let reason = format!("endpoint skipped: '{host}:{port}' {}", loop_reason.reason());
+            (host_field, reason)
+        } else {
+            return Some(endpoint);
+        };
+        let location = DiagnosticLocation {
+            xds_name: self.cluster,
+            resource: &endpoint.source.resource.key(),
+        };
+        report.error(location, field, reason);
+        None
+    }
+}
+
+/// Explains why a destination has no endpoints.
+fn no_endpoints_reason(upstream: &UpstreamView, info: ServiceInfo<'_>) -> NoEndpointsReason {
+    let no_egress = upstream.mesh.uses_zone_egress() && upstream.egresses.is_empty();
+    let reason = match (info.service, info.external, info.remote) {
+        (_, Some(_), _) if no_egress => {
+            "ExternalService requires a ZoneEgress, but none is running in this zone"
+        }
+        (None, Some(external), _) if !external.permitted => {
+            "no TrafficPermission allows the gateway to reach this ExternalService"
+        }
+        (None, Some(_), _) => "no ExternalService with this service name matches these tags",
+        (_, _, Some(_)) if upstream.mesh.mtls().is_none() => {
+            "no ready endpoint in this zone, and cross-zone traffic requires mTLS: enable it in the Mesh"
+        }
+        (_, _, Some(_)) if no_egress => {
+            "no ready endpoint in this zone, and no ZoneEgress to reach other zones"
+        }
+        (None, None, None) if upstream.mesh.mtls().is_some() => {
+            "no Dataplane in this zone has this service, and no ZoneIngress of another zone has a ready endpoint for it"
+        }
+        (None, None, None) => "no Dataplane in this zone has this service",
+        (Some(service), _, None) if service.endpoints.is_empty() => {
+            return NoEndpointsReason {
+                reason: "no Dataplane with this service is ready",
+                down: true,
+            };
+        }
+        _ => "no ready Dataplane with this service has these tags and a usable address",
+    };
+    NoEndpointsReason {
+        reason,
+        down: false,
+    }
+}
