@@ -222,9 +222,14 @@ pub enum Target {
 impl Target {
     /// Returns the name of the cluster. No cluster has the name of an invalid target.
     pub fn cluster(&self) -> &str {
+        self.valid_cluster().map_or(UNRESOLVED_CLUSTER, |name| name)
+    }
+
+    /// Returns the name of the cluster, or `None` for an invalid target.
+    pub fn valid_cluster(&self) -> Option<&Arc<str>> {
         match self {
-            Self::Mesh(name) | Self::External(name) => name,
-            Self::Invalid => UNRESOLVED_CLUSTER,
+            Self::Mesh(name) | Self::External(name) => Some(name),
+            Self::Invalid => None,
         }
     }
 

@@ -1,7 +1,6 @@
 //! Renders the listeners of one gateway proxy (gateway-xds §2).
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, DownstreamTls, Traffic};
@@ -50,8 +49,8 @@ pub(super) fn render(
                 clusters.extend(proxy.tracing.iter().map(|tracing| tracing.cluster.clone()));
             }
             Traffic::Tcp(route) => {
-                let backends = route.backends.iter();
-                clusters.extend(backends.map(|backend| Arc::from(backend.target.cluster())));
+                let targets = route.backends.iter().map(|backend| &backend.target);
+                clusters.extend(targets.filter_map(ir::Target::valid_cluster).cloned());
             }
         }
     }

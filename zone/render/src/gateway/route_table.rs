@@ -165,8 +165,5 @@ fn clusters(route: &ir::Route) -> impl Iterator<Item = &Arc<str>> {
         let backends = forward.backends.iter().map(|backend| &backend.target);
         backends.chain(forward.mirrors.iter().map(|mirror| &mirror.target))
     });
-    targets.filter_map(|target| match target {
-        Target::Mesh(cluster) | Target::External(cluster) => Some(cluster),
-        Target::Invalid => None,
-    })
+    targets.filter_map(Target::valid_cluster)
 }
