@@ -162,7 +162,7 @@ test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture
 # This cluster has no node, so its pods do not run.
 test-kubernetes = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$($(KUBERNETES))" && export TORII_CLUSTER_PROGRAMS && \
-	$(TEST) -p torii-kube --profile ci -E 'binary(/^real/)'
+	$(TEST) -p torii-kube --profile ci -E 'binary(real)'
 # The test node runs pods as processes. After a failure, the logs are in target/cluster. Only the
 # `conformance` scenario needs Go.
 SCENARIOS ?= $(SCENES)

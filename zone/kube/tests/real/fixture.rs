@@ -64,14 +64,10 @@ impl Fixture {
     /// Starts an API server with the CRDs, and a global control plane. `subnet` must be unique
     /// among the tests. It selects loopback addresses, so every process can use its default ports.
     pub(crate) fn new(subnet: u8) -> Self {
-        let bin_dir = std::env::var_os("TORII_CLUSTER_PROGRAMS");
-        assert!(bin_dir.is_some(), "TORII_CLUSTER_PROGRAMS is not set");
-        let torii = Path::new(TORII_KUBE).with_file_name("torii");
-        assert!(torii.exists(), "{torii:?} not found; build torii-cli");
         let mut fixture = Self {
             children: Vec::new(),
-            bin_dir: bin_dir.unwrap().into(),
-            torii,
+            bin_dir: torii_testing::kubernetes(),
+            torii: torii_testing::torii_binary(),
             dir: tempfile::tempdir().unwrap(),
             subnet,
         };
