@@ -10144,7 +10144,7 @@ paths:
         content:
           application/json:
             schema:
-              type: object
+              $ref: "#/components/schemas/ExplainRequest"
         required: true
       responses:
         "200":
@@ -10152,7 +10152,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
+                $ref: "#/components/schemas/Explanation"
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -10196,7 +10196,7 @@ paths:
         content:
           application/json:
             schema:
-              type: object
+              $ref: "#/components/schemas/OutboundQuery"
         required: true
       responses:
         "200":
@@ -10204,7 +10204,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
+                $ref: "#/components/schemas/OutboundExplanation"
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -12261,6 +12261,86 @@ components:
           description: >-
             Hash of this record and the previous record's chain hash, so it covers all
             earlier records.
+    BackendProblem:
+      type: object
+      description: Why a backend cannot serve a request, and how Envoy responds instead.
+      required:
+      - reason
+      - responseEdits
+      properties:
+        status:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: HTTP status code. `None` for TCP, where the connection is closed.
+          minimum: 0
+        reason:
+          type: string
+          description: Cause of the failure.
+        responseEdits:
+          type: array
+          items:
+            $ref: "#/components/schemas/EditTrace"
+          description: Mutations of the response headers.
+    BackendTrace:
+      type: object
+      description: A backend of a route.
+      required:
+      - cluster
+      - service
+      - tags
+      - weight
+      - percentage
+      - endpoints
+      properties:
+        cluster:
+          type: string
+          description: Name of the Envoy cluster.
+        service:
+          type: string
+          description: Name of the service. Empty if the destination has no service tag.
+        tags:
+          type: array
+          items:
+            type: string
+          description: Tags of the destination, as `key=value`.
+        weight:
+          type: integer
+          format: int32
+          description: Relative weight among the route's backends.
+          minimum: 0
+        percentage:
+          type: number
+          format: double
+          description: Share of the requests, in percent.
+        endpoints:
+          type: integer
+          description: Number of endpoints.
+          minimum: 0
+        addresses:
+          type: array
+          items:
+            $ref: "#/components/schemas/EndpointTrace"
+          description: Address and health of each endpoint.
+        problem:
+          oneOf:
+          - $ref: "#/components/schemas/BackendProblem"
+            description: Why requests to this backend fail, or `None` if it can serve them.
+          - type: "null"
+    Choice:
+      type: object
+      description: A candidate of a selection step.
+      required:
+      - name
+      - reason
+      properties:
+        name:
+          type: string
+          description: Name of the candidate.
+        reason:
+          type: string
+          description: Why the candidate was or was not selected.
     Configuration:
       type: object
       description: |-
@@ -12414,6 +12494,58 @@ components:
       type: string
       description: A 256-bit BLAKE3 hash, displayed as 64 hexadecimal digits.
       pattern: ^[0-9a-f]{64}$
+    EditKind:
+      type: string
+      description: Kind of header mutation.
+      enum:
+      - remove
+      - set
+      - add
+      - default
+      - skip
+    EditTrace:
+      type: object
+      description: An evaluated header mutation.
+      required:
+      - kind
+      - name
+      properties:
+        kind:
+          $ref: "#/components/schemas/EditKind"
+          description: Kind of mutation.
+        name:
+          type: string
+          description: Header name.
+        value:
+          type:
+          - string
+          - "null"
+          description: |-
+            Value for this request. Format operators that depend on the response or the connection are
+            left unexpanded.
+    EndpointTrace:
+      type: object
+      description: An endpoint of a backend.
+      required:
+      - address
+      - health
+      properties:
+        address:
+          type: string
+          description: Host and port.
+        zone:
+          type: string
+          description: |-
+            The remote zone that this endpoint forwards to. Empty for the local zone or if there is no
+            zone.
+        answers:
+          type:
+          - boolean
+          - "null"
+          description: Whether the endpoint accepts connections. `None` if unknown.
+        health:
+          type: string
+          description: Health as reported by the gateway's Envoy. Empty if it was not queried.
     EnvoyConfigDump:
       type: object
       description: The dynamic resources of a proxy in the format of Envoy's `/config_dump`.
@@ -12437,6 +12569,194 @@ components:
         kumaDpCompatible:
           type: boolean
           description: Always true.
+    ExplainRequest:
+      type: object
+      description: REST request to explain a gateway request.
+      required:
+      - request
+      properties:
+        which:
+          $ref: "#/components/schemas/GatewaySelector"
+          description: The gateway that receives the request.
+        request:
+          $ref: "#/components/schemas/GatewayRequest"
+          description: The request to explain.
+      additionalProperties: false
+    Explanation:
+      type: object
+      description: Step-by-step explanation of how a gateway handles a request.
+      required:
+      - proxy
+      - request
+      - listener
+      - filterChain
+      - virtualHost
+      - route
+      - outcome
+      - notes
+      properties:
+        proxy:
+          type: string
+          description: The proxy, as `MESH/NAME`.
+        gateway:
+          type:
+          - string
+          - "null"
+          description: The proxy's MeshGateway. `None` means that the proxy has no listeners.
+        request:
+          $ref: "#/components/schemas/NormalizedRequest"
+          description: The request as route matching sees it.
+        listener:
+          $ref: "#/components/schemas/TraceStep"
+          description: Selection of the Envoy listener, by port.
+        filterChain:
+          $ref: "#/components/schemas/TraceStep"
+          description: Selection of the filter chain, by SNI.
+        virtualHost:
+          $ref: "#/components/schemas/TraceStep"
+          description: Selection of the virtual host, by the Host header.
+        route:
+          $ref: "#/components/schemas/RouteStep"
+          description: Selection of the route, rule and match.
+        outcome:
+          $ref: "#/components/schemas/RequestOutcome"
+          description: Outcome of the request.
+        notes:
+          type: array
+          items:
+            type: string
+          description: Additional notes, such as omitted resources and headers that Envoy sets itself.
+    Forwarded:
+      type: object
+      description: A request that is forwarded to a backend.
+      required:
+      - backends
+      - host
+      - path
+      - headers
+      - requestEdits
+      - responseEdits
+      properties:
+        backends:
+          type: array
+          items:
+            $ref: "#/components/schemas/BackendTrace"
+          description: The backends with their traffic shares, ordered by cluster name.
+        mirror:
+          oneOf:
+          - $ref: "#/components/schemas/MirrorTrace"
+            description: Where the request is mirrored to, if anywhere.
+          - type: "null"
+        host:
+          type: string
+          description: Host header that the backend receives.
+        path:
+          type: string
+          description: Path and query that the backend receives.
+        headers:
+          type: array
+          items:
+            $ref: "#/components/schemas/HeaderLine"
+          description: |-
+            Headers that the backend receives, with lowercase names. Excludes those that Envoy adds
+            itself.
+        limits:
+          $ref: "#/components/schemas/RequestLimits"
+          description: Timeouts, retries, rate limit and fault injection.
+        requestEdits:
+          type: array
+          items:
+            $ref: "#/components/schemas/EditTrace"
+          description: Mutations of the request headers.
+        responseEdits:
+          type: array
+          items:
+            $ref: "#/components/schemas/EditTrace"
+          description: Mutations of the response headers.
+    GatewayRequest:
+      type: object
+      description: An HTTP/1.1 request to a gateway, as the client sends it.
+      required:
+      - tls
+      - authority
+      - method
+      - target
+      - headers
+      properties:
+        tls:
+          type: boolean
+          description: Whether the client uses TLS.
+        port:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: |-
+            Destination port. `None` selects the scheme's default port, or else the only listener for
+            the scheme.
+          minimum: 0
+        serverName:
+          type:
+          - string
+          - "null"
+          description: SNI of the TLS handshake.
+        authority:
+          type: string
+          description: Value of the Host header.
+        method:
+          type: string
+          description: HTTP method.
+        target:
+          type: string
+          description: Path and query, as in the request line.
+        headers:
+          type: array
+          items:
+            type: array
+            items: false
+            prefixItems:
+            - type: string
+            - type: string
+          description: All other headers, in order.
+      additionalProperties: false
+    GatewaySelector:
+      type: object
+      description: >-
+        Identifies a gateway proxy. All fields can be omitted if there is only one
+        MeshGateway.
+      properties:
+        mesh:
+          type:
+          - string
+          - "null"
+          description: Mesh of the proxy.
+          default: null
+        gateway:
+          type:
+          - string
+          - "null"
+          description: MeshGateway of the proxy.
+          default: null
+        proxy:
+          type:
+          - string
+          - "null"
+          description: Name of the proxy's Dataplane.
+          default: null
+      additionalProperties: false
+    HeaderLine:
+      type: object
+      description: A header name and value.
+      required:
+      - name
+      - value
+      properties:
+        name:
+          type: string
+          description: Header name.
+        value:
+          type: string
+          description: Header value.
     HostnameEntry:
       type: object
       description: A hostname with its VIPs and targets.
@@ -12659,6 +12979,36 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/KindDocument"
+    LocalReply:
+      type: object
+      description: A response that the gateway generates itself.
+      required:
+      - status
+      - by
+      - reason
+      - responseEdits
+      properties:
+        status:
+          type: integer
+          format: int32
+          description: HTTP status code.
+          minimum: 0
+        by:
+          $ref: "#/components/schemas/ResponseSource"
+          description: Origin of the response.
+        reason:
+          type: string
+          description: Why this response is sent.
+        location:
+          type:
+          - string
+          - "null"
+          description: The Location header.
+        responseEdits:
+          type: array
+          items:
+            $ref: "#/components/schemas/EditTrace"
+          description: Mutations of the response headers.
     MatchedDataplane:
       type: object
       description: >-
@@ -12765,6 +13115,24 @@ components:
         name:
           type: string
           description: Resource name.
+    MirrorTrace:
+      type: object
+      description: Destination of mirrored requests.
+      required:
+      - cluster
+      - service
+      - percentage
+      properties:
+        cluster:
+          type: string
+          description: Name of the Envoy cluster.
+        service:
+          type: string
+          description: Name of the service.
+        percentage:
+          type: number
+          format: double
+          description: Share of the requests that are mirrored, in percent.
     Multizone:
       type: object
       properties:
@@ -12790,6 +13158,156 @@ components:
           type: string
           format: date-time
           description: Expiration time.
+    NormalizedRequest:
+      type: object
+      description: A request as route matching sees it.
+      required:
+      - scheme
+      - method
+      - host
+      - path
+      properties:
+        scheme:
+          type: string
+          description: "`http` or `https`."
+        serverName:
+          type:
+          - string
+          - "null"
+          description: SNI of the TLS handshake.
+        method:
+          type: string
+          description: HTTP method.
+        host:
+          type: string
+          description: Host header.
+        path:
+          type: string
+          description: Normalized path and query. Unmodified if the request fails before normalization.
+    OutboundExplanation:
+      type: object
+      description: Step-by-step explanation of an application's outbound request.
+      required:
+      - proxy
+      - request
+      - outcome
+      - notes
+      properties:
+        proxy:
+          type: string
+          description: The sidecar, as `MESH/NAME`.
+        request:
+          $ref: "#/components/schemas/NormalizedRequest"
+          description: The request being explained.
+        name:
+          type:
+          - string
+          - "null"
+          description: >-
+            The requested mesh hostname. `None` for an IP address or a hostname outside the
+            mesh.
+        address:
+          type:
+          - string
+          - "null"
+          description: |-
+            Address and port that the application connects to. `None` if the sidecar does not resolve
+            the hostname.
+        listener:
+          type:
+          - string
+          - "null"
+          description: The sidecar listener that accepts the connection, if any.
+        protocol:
+          type:
+          - string
+          - "null"
+          description: "Protocol that the listener uses for the connection: `http`, `tcp`, …"
+        route:
+          type:
+          - string
+          - "null"
+          description: |-
+            The TrafficRoute and rule that apply. `None` if the connection goes directly to the
+            hostname's service.
+        outcome:
+          $ref: "#/components/schemas/OutboundOutcome"
+          description: Outcome of the request.
+        notes:
+          type: array
+          items:
+            type: string
+          description: Additional notes and configuration errors.
+    OutboundOutcome:
+      oneOf:
+      - type: object
+        description: The request is routed to services.
+        required:
+        - backends
+        - kind
+        properties:
+          backends:
+            type: array
+            items:
+              $ref: "#/components/schemas/BackendTrace"
+            description: >-
+              The backends with their traffic shares. Requests to a backend that has a
+              problem fail.
+          kind:
+            type: string
+            enum:
+            - sent
+      - type: object
+        description: The request bypasses the mesh.
+        required:
+        - reason
+        - kind
+        properties:
+          reason:
+            type: string
+            description: Why the mesh does not handle the request.
+          kind:
+            type: string
+            enum:
+            - past
+      - type: object
+        description: The connection fails.
+        required:
+        - reason
+        - kind
+        properties:
+          reason:
+            type: string
+            description: Why the connection fails.
+          kind:
+            type: string
+            enum:
+            - refused
+      description: Outcome of a request from an application.
+    OutboundQuery:
+      type: object
+      description: REST request to explain an application's outbound request.
+      required:
+      - mesh
+      - proxy
+      - host
+      - request
+      properties:
+        mesh:
+          type: string
+          description: Mesh of the sidecar.
+        proxy:
+          type: string
+          description: Name of the sidecar's Dataplane.
+        host:
+          type: string
+          description: >-
+            Host in the URL, which the application connects to regardless of the Host
+            header.
+        request:
+          $ref: "#/components/schemas/GatewayRequest"
+          description: The HTTP request. The port defaults to that of the scheme.
+      additionalProperties: false
     Outcome:
       type: string
       description: Result of one change in a proposal.
@@ -13344,6 +13862,110 @@ components:
             End of the last connection, in milliseconds since the Unix epoch. 0 if still connected or
             unknown.
           minimum: 0
+    RequestLimits:
+      type: object
+      description: |-
+        Timeouts, retries, rate limit and fault injection of a request. Durations use policy syntax, and
+        `None` means no limit.
+      required:
+      - retries
+      - retryOn
+      properties:
+        requestTimeout:
+          type:
+          - string
+          - "null"
+          description: Maximum time from the end of the request to the end of the response.
+        streamIdleTimeout:
+          type:
+          - string
+          - "null"
+          description: Maximum time without data in either direction.
+        connectTimeout:
+          type:
+          - string
+          - "null"
+          description: Maximum time to connect to an endpoint.
+        retries:
+          type: integer
+          format: int32
+          description: Maximum number of retries.
+          minimum: 0
+        retryOn:
+          type: array
+          items:
+            type: string
+          description: Envoy's `retry_on` conditions.
+        perTryTimeout:
+          type:
+          - string
+          - "null"
+          description: Timeout of each attempt.
+        rate:
+          type:
+          - string
+          - "null"
+          description: Description of the rate limit and the policy that sets it.
+        faults:
+          type:
+          - string
+          - "null"
+          description: Description of the injected faults and the policy that sets them.
+    RequestOutcome:
+      oneOf:
+      - type: object
+        description: The connection is refused or closed.
+        required:
+        - reason
+        - kind
+        properties:
+          reason:
+            type: string
+            description: Why the connection fails.
+          kind:
+            type: string
+            enum:
+            - closed
+      - allOf:
+        - $ref: "#/components/schemas/LocalReply"
+          description: The gateway responds without contacting a backend.
+        - type: object
+          required:
+          - kind
+          properties:
+            kind:
+              type: string
+              enum:
+              - answered
+        description: The gateway responds without contacting a backend.
+      - allOf:
+        - $ref: "#/components/schemas/Forwarded"
+          description: The request is forwarded to a backend.
+        - type: object
+          required:
+          - kind
+          properties:
+            kind:
+              type: string
+              enum:
+              - forwarded
+        description: The request is forwarded to a backend.
+      - type: object
+        description: A TCP or TLS listener proxies the connection to a backend without inspecting it.
+        required:
+        - backends
+        - kind
+        properties:
+          backends:
+            type: array
+            items:
+              $ref: "#/components/schemas/BackendTrace"
+            description: The backends with their traffic shares, ordered by cluster name.
+          kind:
+            type: string
+            enum:
+            - connected
+      description: Outcome of the request.
     ResourceKey:
       type: object
       description: >-
@@ -13660,6 +14282,13 @@ components:
           description: >-
             Number of updates that Envoy currently rejects, as a decimal string. Absent if
             there are none.
+    ResponseSource:
+      type: string
+      description: The origin of a local reply.
+      enum:
+      - route
+      - gateway
+      - envoy
     RetainedRevisions:
       type: object
       description: The revisions that remain readable after a compaction.
@@ -13761,6 +14390,49 @@ components:
           description: >-
             The previous keys. Tokens signed with one of them stay valid until that key is
             deleted.
+    RouteChoice:
+      type: object
+      description: One match of a route rule.
+      required:
+      - route
+      - rule
+      - match
+      - condition
+      - reason
+      properties:
+        route:
+          type: string
+          description: The route resource.
+        rule:
+          type: integer
+          description: Index of the rule in the route.
+          minimum: 0
+        match:
+          type: integer
+          description: Index of the match in the rule.
+          minimum: 0
+        condition:
+          type: string
+          description: Human-readable match conditions.
+        reason:
+          type: string
+          description: Why the match was or was not selected.
+    RouteStep:
+      type: object
+      description: The result of route selection.
+      required:
+      - others
+      properties:
+        chosen:
+          oneOf:
+          - $ref: "#/components/schemas/RouteChoice"
+            description: The selected match.
+          - type: "null"
+        others:
+          type: array
+          items:
+            $ref: "#/components/schemas/RouteChoice"
+          description: The other matches, in Envoy's matching order.
     ServiceCounts:
       type: object
       description: Numbers of services. Zeros are omitted.
@@ -13958,6 +14630,24 @@ components:
         revoked:
           type: boolean
           description: Whether the token is on the revocation list. Set only in responses.
+    TraceStep:
+      type: object
+      description: >-
+        The result of a selection step. Both fields are empty if the request did not
+        reach the step.
+      required:
+      - others
+      properties:
+        chosen:
+          oneOf:
+          - $ref: "#/components/schemas/Choice"
+            description: The selected candidate.
+          - type: "null"
+        others:
+          type: array
+          items:
+            $ref: "#/components/schemas/Choice"
+          description: The other candidates, in order.
     UnassignedHostname:
       type: object
       description: A hostname that a provider requested but did not get.
@@ -14230,7 +14920,9 @@ components:
           default: ""
           example: east
         scope:
-          type: array
+          type:
+          - array
+          - "null"
           items:
             type: string
           description: "What the token authenticates: any of `cp`, `ingress` and `egress`."

@@ -32,8 +32,15 @@ const DISRUPTIVE_ON_GLOBAL: [&str; 4] = [
 /// Shuts the zone down, so it gets only one request.
 const HAND_OVER: &str = "handOver";
 
-/// Operations that cannot succeed in this deployment, which runs no zone ingress or egress.
-const NEVER_SUCCEED: [&str; 2] = ["getZoneEgressConfigDump", "getZoneIngressConfigDump"];
+/// Operations without a checked successful response. Schemathesis skips the path of the document
+/// itself, and the deployment runs no zone ingress or egress.
+const NEVER_SUCCEED: [&str; 3] = [
+    "getOpenApiDocument",
+    "getZoneEgressConfigDump",
+    "getZoneIngressConfigDump",
+];
+/// A zone receives neither MeshMultiZoneServices nor the signing key of zone tokens.
+const NEVER_SUCCEED_ON_ZONE: [&str; 2] = ["getMeshMultiZoneService", "issueZoneToken"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-openapi`"]
@@ -55,7 +62,7 @@ async fn control_planes_conform_to_their_documents() {
         let token = torii(&playground, context, &arguments).await.unwrap();
         Target {
             program: program.clone(),
-            url: format!("http://{address}:5681"),
+            url: format!("https://{address}:5682"),
             token: token.trim().to_owned(),
             successes: layout.file(&format!("{context}.successes")),
         }
@@ -91,11 +98,9 @@ async fn control_planes_conform_to_their_documents() {
         !passed.contains(&false),
         "schemathesis failed; see its output above. Never succeeded: {untested:?}"
     );
-    // Zone resources exist only on the global control plane.
-    let expected = [
-        NEVER_SUCCEED.to_vec(),
-        [&["getZone"][..], &NEVER_SUCCEED].concat(),
-    ];
+    let mut on_zone = [&NEVER_SUCCEED[..], &NEVER_SUCCEED_ON_ZONE].concat();
+    on_zone.sort_unstable();
+    let expected = [NEVER_SUCCEED.to_vec(), on_zone];
     assert_eq!(
         untested, expected,
         "add a valid request for each new operation to openapi/hooks.py"
@@ -114,14 +119,13 @@ struct Target {
 impl Target {
     /// Tests the operations that `filter` selects, and returns whether all checks passed.
     async fn run(&self, filter: &str, operations: &str, phases: &str) -> bool {
-        let files = repository_root().join("cli/tests/e2e/openapi");
         let key = rcgen::KeyPair::generate().unwrap();
         let request = rcgen::CertificateParams::default()
             .serialize_request(&key)
             .unwrap();
         let output = Command::new(&self.program)
             .arg("--config-file")
-            .arg(files.join("schemathesis.toml"))
+            .arg(file("schemathesis.toml"))
             .args([
                 "run",
                 &format!("{}/torii/openapi.json", self.url),
@@ -131,7 +135,7 @@ impl Target {
             .args([filter, &format!("^({operations})$"), "--phases", phases])
             .args(["--max-examples", &variable("TORII_OPENAPI_EXAMPLES", "3")])
             .args(["--seed", &variable("TORII_OPENAPI_SEED", "1")])
-            .env("SCHEMATHESIS_HOOKS", files.join("hooks.py"))
+            .env("SCHEMATHESIS_HOOKS", file("hooks.py"))
             .env("TORII_URL", &self.url)
             .env("TORII_TOKEN", &self.token)
             .env("TORII_CERTIFICATE_REQUEST", request.pem().unwrap())
@@ -181,6 +185,10 @@ async fn torii(
     }
 }
 
+fn file(name: &str) -> PathBuf {
+    repository_root().join("cli/tests/e2e/openapi").join(name)
+}
+
 fn variable(name: &str, default: &str) -> String {
     env::var(name).unwrap_or_else(|_| default.to_owned())
 }
@@ -214,16 +222,16 @@ async fn seed(playground: &Playground) {
         .torii(&["apply", "-f", examples.to_str().unwrap()], "")
         .await
         .unwrap();
-    let mut on_global = include_str!("openapi/global.yaml").to_owned();
+    let mut on_global = fs::read_to_string(file("global.yaml")).unwrap();
     for kind in KINDS.iter().filter(|kind| kind.is_opaque_policy()) {
         let kind = kind.descriptor.name;
         on_global +=
             &format!("---\n{{type: {kind}, name: example, spec: {{targetRef: {{kind: Mesh}}}}}}\n");
     }
     playground.apply(&on_global).await.unwrap();
-    let on_zone = include_str!("openapi/zone.yaml");
+    let on_zone = fs::read_to_string(file("zone.yaml")).unwrap();
     playground
-        .torii_in("east", &["apply", "-f", "-"], on_zone)
+        .torii_in("east", &["apply", "-f", "-"], &on_zone)
         .await
         .unwrap();
     for (context, kind) in [("east", "meshtraces"), ("global", "workloads")] {

@@ -37,7 +37,7 @@ pub struct ZoneTokenRequest {
     #[schema(required, example = "east")]
     pub zone: String,
     /// What the token authenticates: any of `cp`, `ingress` and `egress`.
-    #[schema(required, nullable = false, example = json!(["cp"]))]
+    #[schema(required, example = json!(["cp"]))]
     pub scope: Option<Vec<String>>,
     /// Lifetime, such as `24h`. The default and maximum is ten years.
     #[schema(example = "24h")]

@@ -40,7 +40,7 @@ const REASON_UNPRINTABLE: &str =
 pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateDataplaneToken)?;
-        let Some(body) = parse_body::<DataplaneTokenRequest>(&request) else {
+        let Some(body) = parse_body::<DataplaneTokenRequest>(&request)? else {
             return Ok(None);
         };
         let mut violations = Violations::new();
@@ -83,7 +83,7 @@ pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Resp
 pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateZoneToken)?;
-        let Some(body) = parse_body::<ZoneTokenRequest>(&request) else {
+        let Some(body) = parse_body::<ZoneTokenRequest>(&request)? else {
             return Ok(None);
         };
         let mut violations = Violations::new();
@@ -116,7 +116,7 @@ pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response 
 pub(crate) async fn issue_user_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
         authz::check(&request.identity, Action::GenerateUserToken)?;
-        let Some(body) = parse_body::<UserTokenRequest>(&request) else {
+        let Some(body) = parse_body::<UserTokenRequest>(&request)? else {
             return Ok(None);
         };
         let mut violations = Violations::new();
@@ -156,8 +156,12 @@ async fn respond(
     }
 }
 
-fn parse_body<T: DeserializeOwned>(request: &AuthenticatedRequest) -> Option<T> {
-    serde_json::from_slice(&request.body).ok()
+/// Returns `None` if the body is not JSON, and an error if it is JSON of another structure.
+fn parse_body<T: DeserializeOwned>(request: &AuthenticatedRequest) -> Result<Option<T>, Problem> {
+    match serde_json::from_slice(&request.body) {
+        Err(error) if error.is_data() => Err(Problem::bad_request(error.to_string())),
+        result => Ok(result.ok()),
+    }
 }
 
 fn reject_violations(violations: Violations) -> Result<(), Problem> {

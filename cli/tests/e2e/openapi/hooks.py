@@ -11,6 +11,7 @@ import zlib
 
 import requests
 import schemathesis
+import urllib3
 
 URL = os.environ["TORII_URL"]
 AUTHORIZATION = "Bearer " + os.environ["TORII_TOKEN"]
@@ -18,10 +19,12 @@ NDJSON = "application/x-ndjson"
 HTTP_REQUEST = {"tls": False, "authority": "foo.example.com", "method": "GET", "target": "/", "headers": []}
 # Ids of the cases that become valid requests just before they are sent.
 valid_cases = set()
+session = requests.Session()
+urllib3.disable_warnings()
 
 
 def call(method, path, **kwargs):
-    response = requests.request(method, URL + path, headers={"Authorization": AUTHORIZATION}, **kwargs)
+    response = session.request(method, URL + path, headers={"Authorization": AUTHORIZATION}, verify=False, **kwargs)
     assert response.ok, f"{method} {path}: {response.text}"
     return response
 
@@ -57,15 +60,19 @@ def existing_target(path):
     return plural, {key: value for key, value in values.items() if "{%s}" % key in path}
 
 
+@functools.cache
+def labels():
+    """Returns the labels that this control plane requires."""
+    return {"kuma.io/origin": "zone"} if call("GET", "/config").json()["mode"] == "zone" else {}
+
+
 def copy_of(plural, name):
-    ignored = {"labels", "kri", "creationTime", "modificationTime"}
-    fields = {key: value for key, value in existing(plural).items() if key not in ignored}
-    return {**fields, "name": name}
+    return {**existing(plural), "name": name, "labels": labels()}
 
 
 def write(name):
     """Writes a resource that both control planes accept, and returns its revision."""
-    resource = {"type": "MeshTrace", "name": name, "spec": {}}
+    resource = copy_of("meshtraces", name)
     return call("PUT", f"/meshes/default/meshtraces/{name}", json=resource).headers["X-Torii-Revision"]
 
 
@@ -87,7 +94,7 @@ def make_valid(case):
             body = {"kind": "user"}
         case "applyResources":
             case.query = {"dryRun": "true"}
-            body = {"type": "MeshTrace", "name": "batch", "spec": {}}
+            body = copy_of("meshtraces", "batch")
         case "listChanges":
             case.path_parameters = {"revisions": f"1..{write('changed')}"}
         case "undoChanges":
@@ -149,6 +156,8 @@ def aim(case):
     case.path_parameters.update(parameters)
     if isinstance(case.body, dict):
         case.body.update({key: value for key, value in parameters.items() if isinstance(case.body.get(key), str)})
+        if "spec" in case.body:
+            case.body.setdefault("labels", labels())
 
 
 @functools.cache
@@ -203,6 +212,17 @@ def after_call(context, case, response):
     if response.status_code < 300:
         with open(os.environ["TORII_SUCCESSES"], "a") as file:
             print(operation_id(case.operation), file=file)
+
+
+@schemathesis.hook
+def filter_failure(context, failure, case, response):
+    """Allows Kuma's empty 400 for a token request that is not JSON, which OpenAPI cannot express."""
+    if case.path.startswith("/tokens/") and response.status_code == 400 and not response.content:
+        try:
+            json.loads(response.request.body or b"")
+        except ValueError:
+            return False
+    return True
 
 
 @schemathesis.check

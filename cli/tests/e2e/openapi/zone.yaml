@@ -1,4 +1,4 @@
-# Kinds that only a zone can write.
+# The kinds that a zone does not receive from the global control plane.
 type: Dataplane
 name: sidecar
 networking:
@@ -10,8 +10,20 @@ networking:
 ---
 {type: ZoneEgress, name: example, networking: {address: 192.0.2.3, port: 10002}}
 ---
-{type: MeshService, name: example, spec: {ports: [{port: 80}]}}
+{type: MeshService, name: example, labels: {kuma.io/origin: zone}, spec: {ports: [{port: 80}]}}
 ---
-{type: MeshZoneAddress, name: example, spec: {address: 192.0.2.2, port: 10001}}
+{type: MeshZoneAddress, name: example, labels: {kuma.io/origin: zone}, spec: {address: 192.0.2.2, port: 10001}}
 ---
-{type: Workload, name: example, spec: {}}
+{type: Workload, name: example, labels: {kuma.io/origin: zone}, spec: {}}
+---
+{type: HostnameGenerator, name: example-local, labels: {kuma.io/origin: zone}, spec: {template: "{{ .Name }}.example"}}
+---
+{type: MeshExternalService, name: example-local, labels: {kuma.io/origin: zone}, spec: {match: {port: 80}}}
+---
+{type: MeshIdentity, name: example-local, labels: {kuma.io/origin: zone}, spec: {}}
+---
+{type: MeshOpenTelemetryBackend, name: example-local, labels: {kuma.io/origin: zone}, spec: {protocol: grpc}}
+---
+{type: MeshTrust, name: example-local, labels: {kuma.io/origin: zone}, spec: {trustDomain: example, caBundles: []}}
+---
+{type: Zone, name: east}

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::response::Response;
 use futures::future::BoxFuture;
+use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
 use torii_api_types::parameters::{ConfigDumpParameter, ZoneParameter};
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_auth::Action;
@@ -79,9 +80,9 @@ pub fn routes() -> Routes {
 #[utoipa::path(
     post, path = "/torii/explain", operation_id = "explainGatewayRequest", tag = "Proxies",
     params(ZoneParameter),
-    request_body = Object,
+    request_body = ExplainRequest,
     responses(
-        (status = 200, description = "The explanation.", body = Object),
+        (status = 200, description = "The explanation.", body = Explanation),
         (status = 404, description = "No proxy matches."),
         (status = 502, description = "The zone of the proxy is unreachable."),
     ),
@@ -98,9 +99,9 @@ async fn explain_gateway_request(
 #[utoipa::path(
     post, path = "/torii/explain/client", operation_id = "explainClientRequest", tag = "Proxies",
     params(ZoneParameter),
-    request_body = Object,
+    request_body = OutboundQuery,
     responses(
-        (status = 200, description = "The explanation.", body = Object),
+        (status = 200, description = "The explanation.", body = OutboundExplanation),
         (status = 404, description = "No proxy matches."),
         (status = 502, description = "The zone of the proxy is unreachable."),
     ),

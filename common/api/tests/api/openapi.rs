@@ -37,3 +37,14 @@ async fn invalid_path_parameter_returns_error_document() {
         assert_eq!(response.json()["title"], "Bad Request", "{path}");
     }
 }
+
+#[tokio::test]
+async fn token_request_with_wrong_field_type_returns_error_document() {
+    let fixture = Fixture::global().await;
+    for path in ["/tokens/user", "/tokens/zone", "/tokens/dataplane"] {
+        let response = fixture.call("POST", path, Some(r#"{"validFor":1}"#)).await;
+        assert_eq!(response.status, 400, "{path}");
+        let detail = response.json()["detail"].to_string();
+        assert!(detail.contains("expected a string"), "{path}: {detail}");
+    }
+}
