@@ -88,12 +88,12 @@ async fn control_planes_conform_to_their_documents() {
     for operations in DISRUPTIVE_ON_GLOBAL {
         passed.push(global.run(only, operations, &phases).await);
     }
-    playground.stop().await;
 
     let untested = [
         global.operations_without_success(&torii_global::openapi()),
         zone.operations_without_success(&torii_zone::openapi()),
     ];
+    playground.stop().await;
     assert!(
         !passed.contains(&false),
         "schemathesis failed; see its output above. Never succeeded: {untested:?}"
@@ -133,7 +133,7 @@ impl Target {
                 &self.url,
             ])
             .args([filter, &format!("^({operations})$"), "--phases", phases])
-            .args(["--max-examples", &variable("TORII_OPENAPI_EXAMPLES", "3")])
+            .args(["--max-examples", &variable("TORII_OPENAPI_EXAMPLES", "10")])
             .args(["--seed", &variable("TORII_OPENAPI_SEED", "1")])
             .env("SCHEMATHESIS_HOOKS", file("hooks.py"))
             .env("TORII_URL", &self.url)
