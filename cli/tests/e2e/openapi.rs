@@ -26,7 +26,7 @@ const PACKAGES: [&str; 2] = ["schemathesis==4.32.5", "hypothesis==6.178.0"];
 const DISRUPTIVE_ON_GLOBAL: [&str; 4] = [
     "undoChanges|compactHistory",
     "restoreBackup",
-    "transferLeader|removeMember|joinCluster",
+    "transferLeader|removeMember",
     "rotateCa",
 ];
 /// Shuts the zone down, so it gets only one request.
@@ -41,6 +41,8 @@ const NEVER_SUCCEED: [&str; 3] = [
 ];
 /// A zone receives neither MeshMultiZoneServices nor the signing key of zone tokens.
 const NEVER_SUCCEED_ON_ZONE: [&str; 2] = ["getMeshMultiZoneService", "issueZoneToken"];
+/// Only a new node can join. `members.rs` tests that.
+const NEVER_SUCCEED_ON_GLOBAL: [&str; 1] = ["joinCluster"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-openapi`"]
@@ -98,9 +100,11 @@ async fn control_planes_conform_to_their_documents() {
         !passed.contains(&false),
         "schemathesis failed; see its output above. Never succeeded: {untested:?}"
     );
-    let mut on_zone = [&NEVER_SUCCEED[..], &NEVER_SUCCEED_ON_ZONE].concat();
-    on_zone.sort_unstable();
-    let expected = [NEVER_SUCCEED.to_vec(), on_zone];
+    let expected = [&NEVER_SUCCEED_ON_GLOBAL[..], &NEVER_SUCCEED_ON_ZONE[..]].map(|specific| {
+        let mut all = [&NEVER_SUCCEED[..], specific].concat();
+        all.sort_unstable();
+        all
+    });
     assert_eq!(
         untested, expected,
         "add a valid request for each new operation to openapi/hooks.py"
@@ -119,10 +123,6 @@ struct Target {
 impl Target {
     /// Tests the operations that `filter` selects, and returns whether all checks passed.
     async fn run(&self, filter: &str, operations: &str, phases: &str) -> bool {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let request = rcgen::CertificateParams::default()
-            .serialize_request(&key)
-            .unwrap();
         let output = Command::new(&self.program)
             .arg("--config-file")
             .arg(file("schemathesis.toml"))
@@ -138,7 +138,6 @@ impl Target {
             .env("SCHEMATHESIS_HOOKS", file("hooks.py"))
             .env("TORII_URL", &self.url)
             .env("TORII_TOKEN", &self.token)
-            .env("TORII_CERTIFICATE_REQUEST", request.pem().unwrap())
             .env("TORII_SUCCESSES", &self.successes)
             .env("NO_PROXY", "*")
             .env("PYTHONHASHSEED", "0")

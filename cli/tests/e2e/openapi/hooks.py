@@ -127,8 +127,6 @@ def make_valid(case):
             case.path_parameters = {"name": "kuma"}
         case "issueJoinToken":
             body = {"name": "invited", "address": "127.255.0.1", "validFor": "1h"}
-        case "joinCluster":
-            body = {"certificateRequest": os.environ["TORII_CERTIFICATE_REQUEST"]}
         case "transferLeader":
             case.path_parameters = {"name": "global-1"}
         case "rotateCa":
@@ -158,12 +156,6 @@ def aim(case):
         case.body.update({key: value for key, value in parameters.items() if isinstance(case.body.get(key), str)})
         if "spec" in case.body:
             case.body.setdefault("labels", labels())
-
-
-@functools.cache
-def join_token():
-    body = {"name": "joined", "address": "127.255.0.2", "validFor": "1h"}
-    return call("POST", "/torii/members", json=body).json()["token"]
 
 
 def end_stream(response, **_):
@@ -202,9 +194,6 @@ def before_call(context, case, kwargs):
     else:
         aim(case)
     kwargs["hooks"] = {"response": end_stream}
-    headers = kwargs.get("headers") or {}
-    if operation_id(case.operation) == "joinCluster" and headers.get("Authorization") == AUTHORIZATION:
-        kwargs["headers"] = {**headers, "Authorization": "Bearer " + join_token()}
 
 
 @schemathesis.hook
