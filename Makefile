@@ -88,6 +88,7 @@ verify:
 	$(CARGO) fmt --all --check
 	.ci/tool lychee .
 	.ci/tool cargo deny check --allow duplicate licenses bans sources
+	.ci/tool cargo hakari generate --diff
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace $(AS_TESTS) --lib --no-deps --document-private-items
 
