@@ -69,7 +69,7 @@ impl Translate {
             Manifests::read(&self.files, ParseMode::ReadOnly).map_err(as_input_error)?;
         let warn = |diagnostics: &[Diagnostic]| {
             let diagnostics = diagnostics.iter().map(ToString::to_string);
-            for warning in manifests.warnings().into_iter().chain(diagnostics) {
+            for warning in manifests.warnings().chain(diagnostics) {
                 error::warn(&warning, terminal);
             }
         };

@@ -122,11 +122,10 @@ pub(super) async fn serve(
 /// Generates the document of these routes.
 pub(super) fn document(routes: &[(RestRoute, Describe)], mode: &Mode) -> Value {
     let mut api: OpenApi = Base::openapi();
-    api.info.title = match mode {
+    api.info.title = String::from(match mode {
         Mode::Global => "Torii global control plane",
         Mode::Zone(_) => "Torii zone control plane",
-    }
-    .to_owned();
+    });
     let mut components = shared_components(api.components.take().unwrap_or_default());
     for (route, describe) in routes {
         let (mut operation, schemas) = describe(mode);

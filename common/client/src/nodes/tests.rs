@@ -111,7 +111,10 @@ async fn hung_nodes_are_skipped_together() {
 async fn slow_request_stays_on_healthy_node() {
     // Responds only after several health checks, which is longer than it takes to detect a hang.
     let (checks, count) = watch::channel(0);
-    let health = move || ready(checks.send_modify(|count| *count += 1));
+    let health = move || {
+        checks.send_modify(|count| *count += 1);
+        ready(())
+    };
     let slow = move || {
         let mut count = count.clone();
         async move {

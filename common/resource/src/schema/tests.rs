@@ -9,7 +9,7 @@ fn sample(schema: &Value) -> Value {
     if let Some(name) = schema.pointer("/anyOf/0/enum").and_then(Value::as_array) {
         return name.last().unwrap().clone();
     }
-    let first_type = schema["type"].get(0).unwrap_or(&schema["type"]);
+    let first_type = schema["type"].get(0).unwrap_or_else(|| &schema["type"]);
     match first_type.as_str().unwrap() {
         "object" if schema["additionalProperties"].is_object() => {
             json!({"key": sample(&schema["additionalProperties"])})

@@ -135,7 +135,7 @@ pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send
         .reconcile_on(stream::select(namespace_changes, zone_changes))
         .with_config(controller::Config::default().concurrency(MAX_CONCURRENT_RECONCILES))
         .run(
-            |instance, reconciler| async move { reconciler.reconcile(instance).await },
+            |instance, reconciler| async move { Box::pin(reconciler.reconcile(instance)).await },
             |_, retry: &RetryAfter, _| Action::requeue(retry.0),
             shared(),
         )
@@ -304,7 +304,8 @@ impl Reconciler {
         let mut record = record
             .filter(|record| record.uid == uid)
             .unwrap_or_default();
-        let result = catch_panic(reconcile(&self.context, input, &mut record.state)).await;
+        let result =
+            catch_panic(Box::pin(reconcile(&self.context, input, &mut record.state))).await;
         telemetry::record_reconcile(CONTROLLER, result.is_ok(), started.elapsed());
         let previous = record.failure.take();
         let result = result.map(Action::requeue).map_err(|error| {

@@ -19,6 +19,7 @@ use crate::proxy::ProxyAnnotations;
 
 /// Desired pods and Service of an instance.
 #[derive(Clone, Debug, Default, PartialEq, CustomResource, Deserialize, Serialize, JsonSchema)]
+#[allow(clippy::duplicated_attributes, reason = "printer columns share a type")]
 #[kube(
     group = "kuma.io",
     version = "v1alpha1",
