@@ -6,7 +6,9 @@ use serde::Serialize;
 
 use torii_resource::CompactMap;
 
-use crate::{Certificate, CircuitBreaker, Endpoint, HealthCheck, Source, Timeouts, is_default};
+use crate::{
+    Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretString, Source, Timeouts, is_default,
+};
 
 /// A destination and the settings of connections to it.
 ///
@@ -118,8 +120,9 @@ pub struct OriginateTls {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServerValidation {
-    /// The trusted CA certificates in PEM format.
-    pub ca: String,
+    /// The trusted CA certificates in PEM format. Other blocks, such as a private key, may be among
+    /// them.
+    pub ca: SecretString,
     /// The DNS name or IP address that the certificate must have. If `None`, any is accepted.
     pub subject_name: Option<String>,
 }

@@ -4,9 +4,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::Source;
+
+const REDACTED: &str = "<hidden>";
 
 /// A secret that listeners and clusters reference by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -24,8 +26,9 @@ pub struct Secret {
 pub enum SecretContent {
     /// A certificate that the proxy presents.
     Certificate(Arc<Certificate>),
-    /// The CA certificates that the proxy trusts, in PEM format.
-    TrustBundle(String),
+    /// The CA certificates that the proxy trusts, in PEM format. Other blocks, such as a private
+    /// key, may be among them.
+    TrustBundle(SecretString),
 }
 
 /// A certificate chain and its private key.
@@ -33,8 +36,7 @@ pub enum SecretContent {
 pub struct Certificate {
     /// The certificates in PEM format, leaf first.
     pub chain: String,
-    /// The private key in PEM format. Never serialized.
-    #[serde(skip)]
+    /// The private key in PEM format.
     pub key: SecretString,
 }
 
@@ -86,7 +88,7 @@ impl From<SecretName> for Arc<str> {
     }
 }
 
-/// Text that is or may contain a private key. It is redacted in debug output and cannot be
+/// Text that is or may contain a private key. It is redacted in debug output and when
 /// serialized.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretString(String);
@@ -105,7 +107,13 @@ impl SecretString {
 
 impl fmt::Debug for SecretString {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("<hidden>")
+        f.write_str(REDACTED)
+    }
+}
+
+impl Serialize for SecretString {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(REDACTED)
     }
 }
 

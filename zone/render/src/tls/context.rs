@@ -206,7 +206,7 @@ fn validation_context(validation: &ir::ServerValidation) -> CertificateValidatio
             .map(|san_type| san_matcher(san_type, MatchPattern::Exact(name.clone())))
     });
     CertificateValidationContext {
-        trusted_ca: secret::data_source(Specifier::InlineString(validation.ca.clone())),
+        trusted_ca: secret::data_source(Specifier::InlineString(validation.ca.expose().to_owned())),
         match_typed_subject_alt_names: names.collect(),
         ..CertificateValidationContext::default()
     }

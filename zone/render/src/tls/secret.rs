@@ -16,7 +16,7 @@ pub fn render(name: &SecretName, content: &SecretContent) -> XdsResource {
         SecretContent::Certificate(certificate) => {
             to_resource(name, Type::TlsCertificate(inline_certificate(certificate)))
         }
-        SecretContent::TrustBundle(pem) => trust_bundle(name, pem),
+        SecretContent::TrustBundle(pem) => trust_bundle(name, pem.expose()),
     }
 }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_ir::{DiagnosticLocation, Diagnostics, ResourceRef, Secret, SecretContent, SecretName};
+use torii_ir::{
+    DiagnosticLocation, Diagnostics, ResourceRef, Secret, SecretContent, SecretName, SecretString,
+};
 use torii_mesh::{GatewayGroupView, MissingSecretPolicy, SecretData};
 use torii_resource::{ResourceKey, kinds};
 
@@ -26,7 +28,7 @@ pub(super) fn trust_bundles(
         let texts: Vec<&str> = bundles.iter().map(CaBundle::as_str).collect();
         let secret = Secret {
             source: ResourceRef::of::<kinds::Mesh>("", mesh.clone()).field("mtls.backends"),
-            content: SecretContent::TrustBundle(texts.join("\n")),
+            content: SecretContent::TrustBundle(SecretString::new(texts.join("\n"))),
         };
         (!texts.is_empty()).then_some((name, secret))
     });
@@ -111,11 +113,11 @@ mod tests {
             [
                 (
                     "mesh_ca:secret:m",
-                    SecretContent::TrustBundle(own.to_owned())
+                    SecretContent::TrustBundle(SecretString::new(own))
                 ),
                 (
                     "mesh_ca:secret:all",
-                    SecretContent::TrustBundle(format!("{other}\n{own}"))
+                    SecretContent::TrustBundle(SecretString::new(format!("{other}\n{own}")))
                 ),
             ]
         );

@@ -183,7 +183,7 @@ fn originate_tls(
         sni: sni.to_owned(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
         validation: ca.map(|ca| ir::ServerValidation {
-            ca: ca.as_str().to_owned(),
+            ca: ir::SecretString::new(ca.as_str()),
             subject_name: (!tls.skip_hostname_verification).then(|| subject_name.to_owned()),
         }),
         client_certificate: client.map(ir::Certificate::from),

@@ -190,7 +190,7 @@ fn external_upstream_with_ca_verifies_san() {
     let verifying = |sni: &str, name: Option<&str>| {
         external(&ir::OriginateTls {
             validation: Some(ir::ServerValidation {
-                ca: CA.to_owned(),
+                ca: ir::SecretString::new(CA),
                 subject_name: name.map(str::to_owned),
             }),
             ..with_sni(sni)

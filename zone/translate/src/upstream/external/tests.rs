@@ -76,7 +76,7 @@ fn ca_requires_server_name_or_host_unless_verification_is_skipped() {
         };
         let found = translated(host, &tls).unwrap();
         let expected = ir::ServerValidation {
-            ca: CA.to_owned(),
+            ca: ir::SecretString::new(CA),
             subject_name: subject_name.map(str::to_owned),
         };
         assert_eq!((&*found.sni, found.validation), (sni, Some(expected)));
@@ -104,7 +104,7 @@ fn absent_secrets_are_replaced_by_placeholders() {
     };
     let tls = translated("httpbin.com", &tls).unwrap();
     assert_eq!(
-        tls.validation.unwrap().ca,
+        tls.validation.unwrap().ca.expose(),
         "<certificates of the authority>"
     );
     let certificate = tls.client_certificate.unwrap();
