@@ -240,6 +240,7 @@ impl Replica {
             client.clone(),
             flags.webhook_configuration.clone(),
             Arc::clone(&started.webhook_ca),
+            ReadinessHold::new(&self.readiness, "webhook caBundle"),
         ));
         for (target, kinds) in clients.sync_targets() {
             let context = ResourceSyncContext {

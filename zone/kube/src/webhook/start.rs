@@ -71,20 +71,28 @@ async fn listen(flags: &KubeFlags, client: &Client) -> Result<(TcpListener, Webh
 }
 
 /// Keeps the `caBundle` of the webhook configurations called `name` up to date, including after a
-/// reinstall. Never returns.
-pub(crate) async fn sync_ca_bundle(client: Client, name: String, ca: Arc<SetOnce<String>>) {
+/// reinstall. Releases `hold` after the first update. Never returns.
+pub(crate) async fn sync_ca_bundle(
+    client: Client,
+    name: String,
+    ca: Arc<SetOnce<String>>,
+    mut hold: ReadinessHold,
+) {
     const SYNC_INTERVAL: Duration = Duration::from_secs(60);
+    hold.explain("waiting for the webhook to start");
     let ca = ca.wait().await;
     let mut backoff = Backoff::new(Duration::from_millis(200), SYNC_INTERVAL);
     loop {
         match update_ca_bundle(&client, &name, ca).await {
             Ok(()) => {
+                hold.release();
                 backoff.reset();
                 tokio::time::sleep(SYNC_INTERVAL).await;
             }
             // Until this succeeds, pods that need a sidecar cannot be created.
             Err(error) => {
                 tracing::warn!(%error, "failed to update webhook caBundle; retrying");
+                hold.explain(&error.to_string());
                 backoff.wait().await;
             }
         }

@@ -4,15 +4,15 @@ use std::net::{TcpListener, TcpStream};
 
 use crate::fixture::{Fixture, KUBE, MANIFESTS};
 
-/// Waits until `/ready` fails with exactly one blocker, whose text contains `reason`.
+/// Waits until `/ready` fails with exactly `count` blockers, one of which contains `reason`.
 #[track_caller]
-fn wait_for_blocker(fixture: &Fixture, reason: &str) {
+fn wait_for_blocker(fixture: &Fixture, count: usize, reason: &str) {
     fixture.wait_for(
         || fixture.diagnostics(KUBE, "/ready"),
         |body| {
             body.contains(r#""ready":false"#)
                 && body.contains(reason)
-                && body.matches(r#""name""#).count() == 1
+                && body.matches(r#""name""#).count() == count
         },
     );
 }
@@ -27,13 +27,17 @@ fn webhook_start_is_retried_and_holds_back_readiness() {
     let secret = "secret torii-kube-webhook -n torii-system";
     fixture.run(&format!("create {}", secret.replacen(' ', " generic ", 1)));
     fixture.start_torii_kube(KUBE, "");
-    wait_for_blocker(&fixture, "ca.crt not found in Secret");
+    wait_for_blocker(&fixture, 2, "ca.crt not found in Secret");
     fixture.run(&format!("delete {secret} --wait=false"));
-    wait_for_blocker(&fixture, "failed to listen on");
+    wait_for_blocker(&fixture, 2, "failed to listen on");
     // The controllers do not wait for the webhook.
     assert_eq!(fixture.metric(KUBE, "leader", ""), Ok(1.0));
 
+    // The API server cannot call the webhook until it trusts the certificate.
+    fixture.apply(&MANIFESTS.replace("validatingwebhookconfigurations", "leases"));
     drop(squatter);
+    wait_for_blocker(&fixture, 1, "is forbidden");
+    fixture.apply(MANIFESTS);
     fixture.wait_until_ready(KUBE);
     TcpStream::connect(&address).unwrap();
     let ca = fixture.run(&format!(r"get {secret} -o jsonpath={{.data.ca\.crt}}"));
@@ -57,7 +61,7 @@ fn failing_watch_is_reported_and_holds_back_readiness() {
     fixture.start_zone();
 
     // The missing CRD is reported too, but there are no objects to wait for.
-    wait_for_blocker(&fixture, "pods is forbidden");
+    wait_for_blocker(&fixture, 1, "pods is forbidden");
     for resource in ["pods", "retries"] {
         fixture.wait_for(
             || fixture.metric(KUBE, "watch_errors_total", resource),
@@ -67,7 +71,7 @@ fn failing_watch_is_reported_and_holds_back_readiness() {
     let warnings = || Ok(fixture.log("kube-10").matches("pods is forbidden").count());
     fixture.wait_for(warnings, |count| *count >= 5);
     assert!(fixture.metric(KUBE, "api_requests_total", "403").unwrap() >= 5.0);
-    wait_for_blocker(&fixture, "watch of pods");
+    wait_for_blocker(&fixture, 1, "watch of pods");
 
     // A replica that is not the leader has no such cache.
     fixture.start_torii_kube(KUBE + 1, "");
