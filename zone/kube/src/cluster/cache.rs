@@ -8,7 +8,7 @@ use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher::Event;
 
-use super::{Guarded, GuardedEvent, namespaced_name};
+use super::{Guarded, GuardedEvent, NamespacedName, namespaced_name};
 
 /// A created, modified or deleted object.
 #[derive(Debug)]
@@ -38,6 +38,8 @@ impl<K> ObjectChange<K> {
 pub(crate) struct ObjectCache<K: Resource<DynamicType = ()> + Clone + 'static> {
     writer: Writer<K>,
     store: Store<K>,
+    /// The objects of the store in order, because the store has no index by namespace.
+    sorted: BTreeMap<NamespacedName, Arc<K>>,
     has_synced: bool,
 }
 
@@ -47,6 +49,7 @@ impl<K: Resource<DynamicType = ()> + Clone> Default for ObjectCache<K> {
         Self {
             writer,
             store,
+            sorted: BTreeMap::new(),
             has_synced: false,
         }
     }
@@ -55,6 +58,14 @@ impl<K: Resource<DynamicType = ()> + Clone> Default for ObjectCache<K> {
 impl<K: Resource<DynamicType = ()> + Clone> ObjectCache<K> {
     pub(crate) fn store(&self) -> &Store<K> {
         &self.store
+    }
+
+    /// Returns the objects of a namespace, sorted by name.
+    pub(crate) fn in_namespace<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a K> {
+        self.sorted
+            .range((namespace.to_owned(), String::new())..)
+            .take_while(move |((other, _), _)| other == namespace)
+            .map(|(_, object)| &**object)
     }
 
     /// Returns `true` once the objects have been listed.
@@ -84,6 +95,11 @@ impl<K: Resource<DynamicType = ()> + Clone> ObjectCache<K> {
         match event {
             Event::Apply(object) | Event::Delete(object) => {
                 let after = self.get(&object);
+                let id = namespaced_name(&object);
+                match &after {
+                    Some(after) => self.sorted.insert(id, Arc::clone(after)),
+                    None => self.sorted.remove(&id),
+                };
                 vec![ObjectChange { before, after }]
             }
             _ => Vec::new(),
@@ -91,15 +107,14 @@ impl<K: Resource<DynamicType = ()> + Clone> ObjectCache<K> {
     }
 
     fn finish_list(&mut self) -> Vec<ObjectChange<K>> {
-        let old = self.store.state().into_iter();
-        let mut old: BTreeMap<_, _> = old
-            .map(|object| (namespaced_name(&*object), object))
-            .collect();
+        let mut old = std::mem::take(&mut self.sorted);
         self.writer.apply_watcher_event(&Event::InitDone);
         self.has_synced = true;
         let mut changes = Vec::new();
         for object in self.store.state() {
-            let before = old.remove(&namespaced_name(&*object));
+            let id = namespaced_name(&*object);
+            let before = old.remove(&id);
+            self.sorted.insert(id, Arc::clone(&object));
             let version = object.meta().resource_version.as_ref();
             let old_version = before
                 .as_ref()

@@ -107,18 +107,19 @@ impl PodCache {
             }
             CacheEvent::Service(event) => {
                 for change in apply_event(&mut self.services, *event) {
-                    let is_selected =
-                        |pod: &SlimPod| change.versions().any(|service| selects(service, pod));
-                    affected.pods.extend(ids(&self.pods, is_selected));
-                    affected
-                        .services
-                        .extend(change.versions().map(namespaced_name));
+                    for service in change.versions() {
+                        let id = namespaced_name(service);
+                        let pods = self.pods.in_namespace(&id.0);
+                        let selected = pods.filter(|pod| service.selects(pod.labels()));
+                        affected.pods.extend(selected.map(namespaced_name));
+                        affected.services.insert(id);
+                    }
                 }
             }
             CacheEvent::Namespace(name) => {
-                let name = Some(name);
-                affected.pods = ids(&self.pods, |pod| pod.metadata.namespace == name);
-                affected.services = ids(&self.services, |it| it.metadata.namespace == name);
+                affected.pods = self.pods.in_namespace(&name).map(namespaced_name).collect();
+                let services = self.services.in_namespace(&name);
+                affected.services = services.map(namespaced_name).collect();
             }
         }
         affected
@@ -130,7 +131,8 @@ impl PodCache {
     }
 
     pub(super) fn pod_ids(&self) -> BTreeSet<NamespacedName> {
-        ids(&self.pods, |_| true)
+        let pods = self.pods.store().state();
+        pods.iter().map(|pod| namespaced_name(&**pod)).collect()
     }
 
     pub(super) fn pod(&self, (namespace, name): &NamespacedName) -> Option<Arc<SlimPod>> {
@@ -142,10 +144,10 @@ impl PodCache {
     /// Returns a pod and the result of converting it, or `None` if it does not exist.
     pub(super) fn role(&self, id: &NamespacedName) -> Option<(Arc<SlimPod>, PodRole)> {
         let pod = self.pod(id)?;
-        let mut services = (self.services.store()).state_filter(|service| selects(service, &pod));
-        services.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
+        let services = self.services.in_namespace(&id.0);
+        let services = services.filter(|service| service.selects(pod.labels()));
         let namespace = self.namespaces.get(&id.0);
-        let role = convert_pod(&pod, namespace.as_deref(), services.iter().map(Arc::as_ref));
+        let role = convert_pod(&pod, namespace.as_deref(), services);
         Some((pod, role))
     }
 
@@ -162,17 +164,4 @@ impl PodCache {
             .map(|service| service_upstream::missing_annotations(&service, namespace.as_deref()));
         missing.unwrap_or_default()
     }
-}
-
-fn selects(service: &SlimService, pod: &SlimPod) -> bool {
-    service.metadata.namespace == pod.metadata.namespace && service.selects(pod.labels())
-}
-
-/// Returns the IDs of the cached objects that match `predicate`.
-fn ids<K>(cache: &ObjectCache<K>, predicate: impl Fn(&K) -> bool) -> BTreeSet<NamespacedName>
-where
-    K: Resource<DynamicType = ()> + Clone,
-{
-    let objects = cache.store().state_filter(predicate);
-    objects.iter().map(|it| namespaced_name(&**it)).collect()
 }
