@@ -64,7 +64,7 @@ pub(super) struct ZoneAdminToken {
 #[derive(Args, Debug)]
 struct TokenOptions {
     /// Token lifetime, e.g. 720h or 30d
-    #[arg(long, value_name = "DURATION", default_value = "720h")]
+    #[arg(long, value_name = "DURATION", default_value = "720h", value_parser = DurationArg::lifetime)]
     valid_for: DurationArg,
 
     /// Save the token in a context instead of printing it

@@ -72,7 +72,7 @@ pub(super) struct DataplaneToken {
     tags: Vec<(String, String)>,
 
     /// Token lifetime, e.g. 720h or 30d
-    #[arg(long, value_name = "DURATION", default_value = "720h")]
+    #[arg(long, value_name = "DURATION", default_value = "720h", value_parser = DurationArg::lifetime)]
     valid_for: DurationArg,
 
     #[command(flatten)]

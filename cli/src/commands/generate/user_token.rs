@@ -27,7 +27,7 @@ pub(super) struct UserToken {
     groups: Vec<String>,
 
     /// Token lifetime, e.g. 720h or 30d
-    #[arg(long, value_name = "DURATION", default_value = "24h")]
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = DurationArg::lifetime)]
     valid_for: DurationArg,
 
     #[command(flatten)]

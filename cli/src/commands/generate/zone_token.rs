@@ -34,7 +34,7 @@ pub(super) struct ZoneToken {
     scope: Vec<Scope>,
 
     /// Token lifetime, e.g. 720h or 30d
-    #[arg(long, value_name = "DURATION", default_value = "720h")]
+    #[arg(long, value_name = "DURATION", default_value = "720h", value_parser = DurationArg::lifetime)]
     valid_for: DurationArg,
 
     #[command(flatten)]

@@ -60,7 +60,7 @@ struct Add {
     node: ClusterMember,
 
     /// Token lifetime, e.g. 30m
-    #[arg(long, value_name = "DURATION", default_value = "1h")]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = DurationArg::lifetime)]
     valid_for: DurationArg,
 
     #[command(flatten)]

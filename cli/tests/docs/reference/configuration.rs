@@ -25,7 +25,8 @@ file. An empty flag, such as `--san=`, replaces the file's list with an empty on
 A switch takes `true` or `false`. `--http` is short for `--http=true`, and `--http=false` overrides a variable or the file.
 
 A duration is a sequence of numbers with units, such as `30s`, `1.5h` or `1h30m`. The units are `ns`, `us`, `ms`, `s`, `m`, `h`
-and `d` (24 hours). A whole number without a unit means seconds. This applies to the flags of all commands. Durations in
+and `d` (24 hours). A whole number without a unit means seconds. This applies to the flags of all commands, except
+that `--valid-for` requires a unit. Durations in
 resources and REST requests follow Kuma: they need a unit, and have none for days.
 
 Torii reads the file once, at startup, and rejects unknown keys. This is an example for `torii zone run --config zone.yaml`:";

@@ -27,6 +27,23 @@ pub struct DurationArgError {
 }
 
 impl DurationArg {
+    /// Parses the lifetime of a credential.
+    ///
+    /// # Errors
+    /// Also rejects zero, and a number without a unit, which could be meant as days.
+    pub fn lifetime(text: &str) -> Result<Self, DurationArgError> {
+        let duration: Self = text.parse()?;
+        let reason = if duration.0.is_zero() {
+            "it is zero"
+        } else if text.trim().parse::<u64>().is_ok() {
+            "a unit is missing"
+        } else {
+            return Ok(duration);
+        };
+        let text = text.to_owned();
+        Err(DurationArgError { text, reason })
+    }
+
     /// Formats the duration for the REST API, which has no unit for days (control-plane-api §10.1).
     pub fn to_go(self) -> String {
         self.to_string()
@@ -119,6 +136,15 @@ mod tests {
             assert_eq!(expected.to_string(), displayed);
             let sent = parse_nanos(&expected.to_go()).unwrap();
             assert_eq!(u64::try_from(sent), Ok(micros * 1_000), "{text}");
+        }
+    }
+
+    #[test]
+    fn lifetime_needs_unit_and_is_not_zero() {
+        assert_eq!(DurationArg::lifetime("1.5h"), "90m".parse());
+        for (text, reason) in [("30", "unit is missing"), ("0", "zero"), ("0s", "zero")] {
+            let error = DurationArg::lifetime(text).unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
         }
     }
 
