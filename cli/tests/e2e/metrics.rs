@@ -30,7 +30,9 @@ fn all_recorded_metrics_have_descriptions() {
         read_sources(&root().join(dir), &mut sources);
     }
     let mut recorded = BTreeSet::new();
-    for (path, text) in &sources {
+    // torii-kube has a separate catalog.
+    let kube = root().join("zone/kube");
+    for (path, text) in sources.iter().filter(|(path, _)| !path.starts_with(&kube)) {
         for recording_macro in [
             "metrics::counter!(",
             "metrics::gauge!(",

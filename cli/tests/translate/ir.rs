@@ -44,9 +44,22 @@ fn private_keys_are_never_printed() {
     let arguments: Vec<&str> = arguments
         .iter()
         .map(String::as_str)
-        .chain(["--ir"])
+        .chain(["--ir", "-f", "-"])
         .collect();
-    let ir = translate_ok(&arguments, "");
+    // The Secret holds a key and a certificate, and a CA bundle keeps all of its blocks.
+    let trusts_own_certificate = "
+type: ExternalService
+name: billing
+tags: {kuma.io/service: billing, kuma.io/protocol: http}
+networking: {address: 'billing.test:443', tls: {enabled: true, caCert: {secret: shop}}}
+---
+type: MeshGatewayRoute
+name: billing
+selectors: [{match: {kuma.io/service: edge}}]
+conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: /billing}}], backends: [{destination: {kuma.io/service: billing}}]}]}}
+";
+    let ir = translate_ok(&arguments, trusts_own_certificate);
+    assert!(ir.contains("subjectName: billing.test"), "{ir}");
     assert!(
         ir.contains("BEGIN CERTIFICATE") && !ir.contains("PRIVATE KEY"),
         "{ir}"
