@@ -221,7 +221,7 @@ fn envoy_accepts_every_tls_context() {
         sni: sni.to_owned(),
         allow_renegotiation: true,
         validation: Some(ir::ServerValidation {
-            ca: ir::SecretString::new(&ca),
+            ca: SecretString::new(&ca),
             subject_name: subject_name.map(str::to_owned),
         }),
         client_certificate: Some(server.clone().into()),

@@ -60,7 +60,7 @@ fn identity_uses_inline_bytes() {
 fn trust_bundle_uses_inline_bytes() {
     let resource = render(
         &SecretName::ca("m"),
-        &SecretContent::TrustBundle(torii_ir::SecretString::new(RSA)),
+        &SecretContent::TrustBundle(SecretString::new(RSA)),
     );
     let expected = json!({
         "name": "mesh_ca:secret:m",
