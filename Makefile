@@ -67,7 +67,7 @@ make bench-NAME  run one benchmark:
   store          the store against etcd $(ETCD_VERSION) (needs Go; TORII_BENCH_ONLY=race)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
-  compare        propagation latency against an older commit (OLD=commit)
+  compare        propagation latency and zone memory against an older commit (OLD=commit)
 endef
 
 help:

@@ -85,7 +85,7 @@ fn run_single(
     Ok(())
 }
 
-/// Measures the same rows for two binaries and reports their ratios.
+/// Measures the same rows and the memory of a zone for two binaries and reports their ratios.
 fn run_comparison(
     bench: &Bench<'_>,
     older: &Bench<'_>,
@@ -104,6 +104,7 @@ fn run_comparison(
         let [backend, before] = rows::run_interleaved([bench, older], Change::Backend, changes)?;
         report.add_ratio("backend", suffix, &backend.latencies, &before.latencies);
         report.add_unexpected("backend", &backend);
+        report.add_zone_rss(suffix, usage::zone_rss(bench)?, usage::zone_rss(older)?);
     }
     Ok(())
 }

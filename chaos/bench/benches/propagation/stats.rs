@@ -72,6 +72,15 @@ impl Report {
         }
     }
 
+    /// Adds the resident memory of a zone in MiB for each of two binaries, and their ratio.
+    pub(crate) fn add_zone_rss(&mut self, suffix: &str, newer: f64, older: f64) {
+        self.results.extend([
+            (format!("rss_mib_zone{suffix}"), newer),
+            (format!("older_rss_mib_zone{suffix}"), older),
+            (format!("rss_zone_ratio{suffix}"), newer / older),
+        ]);
+    }
+
     /// Records the row's requests and unexpected responses.
     pub(crate) fn add_unexpected(&mut self, label: &str, row: &Row) {
         self.unexpected += row.unexpected;

@@ -34,17 +34,20 @@ pub(crate) fn measure_idle(
         }
         Ok(worst)
     };
-    let rss = |ids: &[u32]| -> Result<f64, Box<dyn Error>> {
-        let mut worst: f64 = 0.0;
-        for id in ids {
-            worst = worst.max(resident_mib(*id)?);
-        }
-        Ok(worst)
-    };
     Ok(IdleUsage {
         cpu_global: percent(&globals, &global_before)?,
         cpu_zone: percent(&zones, &zone_before)?,
-        rss_global: rss(&globals)?,
-        rss_zone: rss(&zones)?,
+        rss_global: highest_rss(&globals)?,
+        rss_zone: highest_rss(&zones)?,
     })
+}
+
+/// Returns the highest resident memory among the zone control planes, in MiB.
+pub(crate) fn zone_rss(bench: &Bench<'_>) -> Result<f64, Box<dyn Error>> {
+    highest_rss(&bench.process_ids()?.1)
+}
+
+fn highest_rss(ids: &[u32]) -> Result<f64, Box<dyn Error>> {
+    ids.iter()
+        .try_fold(0.0, |worst, id| Ok(resident_mib(*id)?.max(worst)))
 }
