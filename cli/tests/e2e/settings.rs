@@ -172,8 +172,12 @@ fn all_duration_flags_share_one_grammar() {
             let command = Command::new("torii").arg(value.clone());
             command.try_get_matches_from(["torii", "--", text]).is_ok()
         };
-        for text in ["1.5h", "1h30m", "30d", "250ms", "10us", "45", "0"] {
+        for text in ["1.5h", "1h30m", "30d", "250ms", "10us"] {
             assert!(accepts(text), "{:?} rejects {text}", flag.get_long());
+        }
+        let is_lifetime = flag.get_long() == Some("valid-for");
+        for text in ["45", "0"] {
+            assert_eq!(accepts(text), !is_lifetime, "{:?} {text}", flag.get_long());
         }
         for text in ["-1s", "1.5", "soon"] {
             assert!(!accepts(text), "{:?} accepts {text}", flag.get_long());
