@@ -38,6 +38,8 @@ pub struct NodeView {
     pub incarnation: u32,
     /// Number of times the node's disks were restored from an old image.
     pub disk_restores: u32,
+    /// The highest vote that the other nodes had on disk at the last restore.
+    pub vote_at_restore: Option<(u64, u64)>,
     /// Raft and store state. `None` if the node is down.
     pub probe: Option<NodeProbe>,
     /// Log entries. Empty if the node is down.
@@ -82,7 +84,7 @@ pub fn all() -> Vec<Box<dyn Invariant>> {
         Box::<quorum::Quorum>::default(),
         Box::<leader_completeness::LeaderCompleteness>::default(),
         Box::<monotonic::Monotonic>::default(),
-        Box::<stale_disk::StaleDiskVotes>::default(),
+        Box::new(stale_disk::StaleDiskVotes),
         Box::<log_pointers::LogPointerOrder>::default(),
         Box::<state_machine_safety::StateMachineSafety>::default(),
     ]

@@ -41,6 +41,8 @@ pub struct SimNode {
     pub rollback_check_pending: bool,
     /// Number of times the disks were restored from an old image.
     disk_restores: u32,
+    /// The highest vote that the other nodes had on disk at the last restore.
+    vote_at_restore: Option<(u64, u64)>,
     /// Number of times the node has lost its disk.
     generation: u32,
 }
@@ -125,6 +127,7 @@ impl SimCluster {
                 disk_corrupted: false,
                 rollback_check_pending: false,
                 disk_restores: 0,
+                vote_at_restore: None,
                 generation: 0,
             })
             .collect();
@@ -247,12 +250,21 @@ impl SimCluster {
     /// Restores a node's disks from an old image and restarts the node.
     pub fn restore_disks(&mut self, node_index: usize, image: &HostImage) {
         self.crash(node_index);
+        // Read here, because the checkers see the node again only after its rollback check.
+        let others =
+            self.nodes.iter().enumerate().filter(|(index, node)| {
+                *index != node_index && self.voters.contains(&node.member.id)
+            });
+        let vote = others
+            .filter_map(|(_, node)| node.machine.durable_vote())
+            .max();
         let Some(node) = self.nodes.get_mut(node_index) else {
             return;
         };
         node.machine.restore(image);
         node.rollback_check_pending = true;
         node.disk_restores += 1;
+        node.vote_at_restore = vote;
         let name = node.member.name.clone();
         self.log(format_args!("{name} restored from an old disk image"));
         self.restart(node_index);
@@ -290,6 +302,7 @@ impl SimCluster {
         node.machine.wipe();
         node.disk_corrupted = false;
         node.rollback_check_pending = false;
+        node.vote_at_restore = None;
         node.generation += 1;
         let old = node.member.id;
         node.member.id = torii_store::node_id(&format!("{}#{}", node.member.name, node.generation));
@@ -435,6 +448,7 @@ impl SimNode {
             node: self.member.id,
             incarnation: state.incarnation,
             disk_restores: self.disk_restores,
+            vote_at_restore: self.vote_at_restore,
             probe,
             entries: store.map(|store| store.entries(0)).unwrap_or_default(),
             durable: DurableState {

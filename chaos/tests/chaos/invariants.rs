@@ -36,6 +36,7 @@ fn node(number: u64, entries: &[EntrySummary], committed: Option<LogPosition>) -
         node: number,
         incarnation: 1,
         disk_restores: 0,
+        vote_at_restore: None,
         probe: Some(NodeProbe {
             node: number,
             term: 2,
@@ -236,6 +237,7 @@ fn stale_disk_detects_active_node_with_old_vote() {
     }
     let first = nodes.clone();
     nodes[0].disk_restores = 1;
+    nodes[0].vote_at_restore = Some((3, 1));
     nodes[0].durable.vote = Some((2, 1));
     let probe = nodes[0].probe.as_mut().unwrap();
     (probe.term, probe.active) = (2, false);
@@ -249,21 +251,12 @@ fn stale_disk_detects_active_node_with_old_vote() {
 }
 
 #[test]
-fn stale_disk_votes_ignores_node_that_rejoined_with_new_id() {
+fn stale_disk_ignores_votes_cast_after_restore() {
     let mut candidate = node(2, &valid_log(), None);
     candidate.durable.vote = Some((3, 2));
-    let mut rejoined = node(4, &valid_log(), None);
-    rejoined.disk_restores = 1;
-    let mut checker = StaleDiskVotes::default();
-    let before = [node(1, &valid_log(), None), candidate.clone()];
-    assert_eq!(checker.check(&before), Ok(()));
-    assert_eq!(
-        checker.check(&[rejoined.clone(), candidate.clone()]),
-        Ok(())
-    );
-
-    rejoined.disk_restores = 2;
-    assert!(checker.check(&[rejoined, candidate]).is_err());
+    let mut restored = node(1, &valid_log(), None);
+    (restored.disk_restores, restored.vote_at_restore) = (1, Some((2, 1)));
+    assert_eq!(StaleDiskVotes.check(&[restored, candidate]), Ok(()));
 }
 
 #[test]

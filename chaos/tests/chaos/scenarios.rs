@@ -32,6 +32,12 @@ fn first_seeds_have_no_violation() {
     }
 }
 
+/// In this run, a node starts an election just as a restored node ends its rollback check.
+#[test]
+fn election_after_disk_restore_is_no_violation() {
+    assert_no_violation(&RunPlan::new(1_239_165_291_244));
+}
+
 /// A leader replicates entries while its own disk is still writing them. Acknowledged writes must
 /// survive a cluster-wide power loss.
 #[test]
