@@ -169,6 +169,10 @@ pub(crate) async fn commit_all(
         if let Some(idempotency_key) = idempotency_key
             && let Some(committed) = view.cached_result(idempotency_key).map_err(Problem::from)?
         {
+            // This node may not have applied a restore that discarded the write.
+            if !use_latest {
+                continue;
+            }
             return Ok(committed_writes(intents, &view, &committed));
         }
         let planned = match plan_proposal(api, principal, &view, intents) {

@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::state::audit::AuditRecord;
 use crate::state::command::{LogCommand, RestoreStep};
 use crate::state::digest::Digest;
+use crate::state::idempotency::IdempotencyCache;
 use crate::state::resources::ResourceSet;
 use crate::state::{Staged, State};
 
@@ -65,6 +66,8 @@ pub(super) fn apply(
                 )));
             }
             state.staged = None;
+            // The restore discards these writes, so a retry must apply them again.
+            state.idempotency_cache = IdempotencyCache::default();
             state.epoch = *epoch;
             state.revision = Revision(state.revision.0.max(after.0)).next();
             let preserved = keep.iter().map(|key| (key, state.resources.get(key)));
@@ -124,7 +127,8 @@ mod tests {
 
     use super::*;
     use crate::state::apply::tests::{ApplyResult, apply};
-    use crate::state::command::Task;
+    use crate::state::command::{Committed, Task};
+    use crate::state::idempotency::IdempotencyKey;
 
     fn resource(name: &str) -> Resource {
         Resource {
@@ -206,5 +210,20 @@ mod tests {
         let state = run(&state, stage(2, 0, "c")).unwrap().state;
         assert!(run(&state, install(1, 1, 2)).is_err());
         assert!(run(&state, install(2, 1, 2)).is_ok());
+    }
+
+    #[test]
+    fn install_forgets_results_of_discarded_writes() {
+        let key = IdempotencyKey::new("once", &[b"put"]).unwrap();
+        let committed = Committed {
+            revision: Revision(5),
+            outcomes: Vec::new(),
+        };
+        let mut state = State::default();
+        state.idempotency_cache.insert(&key, &committed);
+        let staged = run(&state, stage(1, 0, "a")).unwrap().state;
+        assert_eq!(staged.idempotency_cache.find(&key), Ok(Some(committed)));
+        let restored = run(&staged, install(1, 1, 2)).unwrap().state;
+        assert_eq!(restored.idempotency_cache.find(&key), Ok(None));
     }
 }
