@@ -2,7 +2,7 @@
 //!
 //! A zone without a report is shown as unknown, never as healthy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use torii_api_types::status as document;
@@ -271,6 +271,8 @@ impl StatusAggregate {
         // Track the latest disconnect across all nodes, because another node may have rejected the
         // zone more recently.
         let mut last_disconnect: BTreeMap<String, (u64, String)> = BTreeMap::new();
+        // The node that rejects a duplicate may not be the one that the zone is connected to.
+        let mut duplicates: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         let local = self.local.iter();
         let local = local.map(|(zone, local)| (local_node, zone, local.to_zone_state()));
         let remote = self.remote.iter().flat_map(|(node, reported)| {
@@ -284,6 +286,10 @@ impl StatusAggregate {
             );
             let latest = last_disconnect.entry(zone.clone()).or_default();
             *latest = disconnect.max(std::mem::take(latest));
+            if !state.conflicting_zone.is_empty() {
+                let addresses = duplicates.entry(zone).or_default();
+                addresses.insert(state.conflicting_zone.clone());
+            }
             let existing = zones.get(zone.as_str());
             let newer = match existing {
                 Some(Some((_, existing))) => precedence(existing) < precedence(&state),
@@ -302,6 +308,9 @@ impl StatusAggregate {
                 {
                     (state.disconnected_at_unix_ms, state.disconnect_reason) = (at, reason);
                 }
+                for address in duplicates.remove(name).unwrap_or_default() {
+                    add_name_conflict(&mut state, &address);
+                }
                 zone_document(node, state)
             }
             None => unknown_zone(name),
@@ -319,28 +328,9 @@ impl StatusAggregate {
 }
 
 impl LocalZone {
-    /// Returns the zone's state, with name conflicts and NACKs added as problems.
+    /// Returns the zone's state, with NACKs added as problems.
     fn to_zone_state(&self) -> ZoneState {
         let mut state = self.state.clone();
-        if !state.conflicting_zone.is_empty() {
-            let location: Result<ZoneInstanceId, _> = state.process.parse();
-            let location = location.map_or_else(
-                |_| "at an unknown address".to_owned(),
-                |instance| format!("at {}", instance.address),
-            );
-            let problem = Problem {
-                kind: "Zone".to_owned(),
-                name: state.zone.clone(),
-                reason: format!(
-                    "duplicate zone name: the zone {location} is connected, and the zone at {} is rejected. Give each zone its own name and token",
-                    state.conflicting_zone
-                ),
-                // The rejected zone serves stale configuration, or none.
-                severity: Severity::Degraded.into(),
-                ..Problem::default()
-            };
-            state.report.get_or_insert_default().problems.push(problem);
-        }
         if !self.nacks.is_empty() {
             let nacks = self.nacks.iter().map(|(type_name, message)| Problem {
                 kind: type_name.clone(),
@@ -353,6 +343,26 @@ impl LocalZone {
         }
         state
     }
+}
+
+/// Reports that a zone with the same name at `address` was rejected.
+fn add_name_conflict(state: &mut ZoneState, address: &str) {
+    let location: Result<ZoneInstanceId, _> = state.process.parse();
+    let location = location.map_or_else(
+        |_| "at an unknown address".to_owned(),
+        |instance| format!("at {}", instance.address),
+    );
+    let problem = Problem {
+        kind: "Zone".to_owned(),
+        name: state.zone.clone(),
+        reason: format!(
+            "duplicate zone name: the zone {location} is connected, and the zone at {address} is rejected. Give each zone its own name and token"
+        ),
+        // The rejected zone serves stale configuration, or none.
+        severity: Severity::Degraded.into(),
+        ..Problem::default()
+    };
+    state.report.get_or_insert_default().problems.push(problem);
 }
 
 /// Returns the sort key for competing states: connected first, then the most recent connection.

@@ -283,6 +283,41 @@ fn name_conflict_lists_both_addresses_until_retries_stop() {
 }
 
 #[test]
+fn name_conflict_on_another_node_is_reported_by_every_node() {
+    let mut nodes: [StatusAggregate; 3] = Default::default();
+    let names = ["n1", "n2", "n3"];
+    let first = Connection {
+        process: Some(process("a")),
+        ..connection(1)
+    };
+    nodes[0].record_connect("east", first);
+    let (rejection, _) = nodes[1].record_name_conflict("east", "10.0.0.2");
+    let problems = |nodes: &mut [StatusAggregate; 3]| {
+        for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2)] {
+            let (_, zones) = nodes[from].local_changes_since(0);
+            nodes[to].apply_peer_status(NodeStatus {
+                node: names[from].to_owned(),
+                full: true,
+                zones,
+            });
+        }
+        [0, 1, 2].map(|index| {
+            let mut zones = nodes[index].zones(names[index], ["east"].into_iter());
+            zones.remove(0).problems
+        })
+    };
+    for reported in problems(&mut nodes) {
+        let [problem] = &reported[..] else {
+            panic!("{reported:?}");
+        };
+        let expected = "at 10.0.0.1 is connected, and the zone at 10.0.0.2 is rejected";
+        assert!(problem.reason.contains(expected), "{problem:?}");
+    }
+    nodes[1].clear_name_conflict("east", rejection);
+    assert!(problems(&mut nodes).iter().all(Vec::is_empty));
+}
+
+#[test]
 fn nodes_agree_on_first_of_two_conflicting_zones() {
     let state = |process: &ZoneInstanceId, at: u64| ZoneState {
         zone: "east".to_owned(),
