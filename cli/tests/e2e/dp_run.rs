@@ -200,3 +200,25 @@ async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
     assert_eq!(gateway.id().await, pid, "the gateway must not restart");
     playground.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn running_gateway_follows_zone_that_lost_its_disk() {
+    let options = with_envoy().nodes(1).zones(&[ZONE]);
+    let playground = Playground::start(options).await.unwrap();
+    let (layout, zone) = (playground.layout(), playground.zone(ZONE).unwrap());
+    // This is the gateway's `--ca-cert-file`, which the zone replaces.
+    let read_ca = || std::fs::read_to_string(layout.zone_ca(ZONE)).unwrap();
+    let old_ca = read_ca();
+
+    zone.control_plane.stop().await;
+    std::fs::remove_dir_all(layout.data_dir(ZONE)).unwrap();
+    zone.control_plane.start().await.unwrap();
+    playground.wait_zone_ready(ZONE).await.unwrap();
+    assert_ne!(read_ca(), old_ca);
+
+    let change = route_with_header("x-change", "new CA");
+    playground.apply(&change).await.unwrap();
+    wait_for_change_header(&playground, "the gateway trusts the new CA", "new CA").await;
+    playground.stop().await;
+}

@@ -8,7 +8,8 @@ mod tags;
 pub(crate) use host::{
     address_error, advertised_address_error, check_admin_port, check_optional_address,
     hostname_error, is_host, is_host_port, is_ip, is_lower_dns_name, is_url_path,
-    overlaps_admin_address, require_address, split_host_port, url_with_port_error,
+    listen_address_warnings, overlaps_admin_address, require_address, split_host_port,
+    url_with_port_error,
 };
 pub(crate) use scalar::{
     check_envoy_duration, check_envoy_header, check_percentage, check_port,

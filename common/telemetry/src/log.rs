@@ -4,7 +4,10 @@ use std::io::{IsTerminal as _, stderr};
 
 use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
+use tracing_subscriber::fmt::format::{JsonFields, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent};
 use tracing_subscriber::layer::{Context, SubscriberExt as _};
+use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
@@ -75,14 +78,33 @@ pub fn init(filter: Option<&str>, format: Option<LogFormat>) -> Result<(), LogEr
             .try_init(),
         LogFormat::Json => builder
             .json()
-            .flatten_event(true)
-            .with_current_span(false)
+            .event_format(JsonLines)
             .finish()
             .with(LogThrottle::default())
             .with(OpenraftFilter)
             .try_init(),
     }
     .map_err(|_| LogError::AlreadyInitialized)
+}
+
+/// Formats an event as one flat JSON object. The key `target` holds the module, unless the event
+/// has its own field with that name, as many openraft events do.
+struct JsonLines;
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, JsonFields> for JsonLines {
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, JsonFields>,
+        writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> std::fmt::Result {
+        fmt::format()
+            .json()
+            .flatten_event(true)
+            .with_current_span(false)
+            .with_target(event.metadata().fields().field("target").is_none())
+            .format_event(context, writer, event)
+    }
 }
 
 /// Suffixes of messages that openraft logs as errors although they are expected: a node that is
@@ -94,6 +116,10 @@ const HARMLESS_SUFFIXES: [&str; 3] = [
     "with_raft_state: rx recv error",
 ];
 
+/// The whole message that openraft logs when a node does not answer a vote request in time, for
+/// example because it is still starting.
+const VOTE_TIMEOUT: &str = "timeout";
+
 /// Returns whether an event is a harmless openraft error. Only the message text identifies these
 /// events, so a store test triggers each of them and fails if openraft rewords one.
 pub fn is_harmless(event: &Event<'_>) -> bool {
@@ -101,7 +127,7 @@ pub fn is_harmless(event: &Event<'_>) -> bool {
     if event.metadata().target().starts_with("openraft::") {
         event.record(&mut harmless);
     }
-    harmless.known_suffix || harmless.request_failed && harmless.stopped
+    harmless.known_message || harmless.request_failed && harmless.stopped
 }
 
 /// Layer that drops harmless openraft errors.
@@ -115,8 +141,8 @@ impl<S: Subscriber> Layer<S> for OpenraftFilter {
 
 #[derive(Default)]
 struct HarmlessVisitor {
-    /// The message ends with one of [`HARMLESS_SUFFIXES`].
-    known_suffix: bool,
+    /// The message ends with one of [`HARMLESS_SUFFIXES`], or is [`VOTE_TIMEOUT`].
+    known_message: bool,
     /// The message reports a failed request to the Raft core.
     request_failed: bool,
     /// The Raft core was stopped on purpose. Otherwise the event reports a real failure.
@@ -128,9 +154,10 @@ impl Visit for HarmlessVisitor {
         match field.name() {
             "message" => {
                 let message = format!("{value:?}");
-                self.known_suffix = HARMLESS_SUFFIXES
-                    .iter()
-                    .any(|suffix| message.ends_with(suffix));
+                self.known_message = message == VOTE_TIMEOUT
+                    || HARMLESS_SUFFIXES
+                        .iter()
+                        .any(|suffix| message.ends_with(suffix));
                 self.request_failed = message.starts_with("failure ");
             }
             "core_result" => self.stopped = format!("{value:?}") == "Err(Stopped)",
@@ -167,6 +194,7 @@ mod tests {
         tracing::subscriber::with_default(log.with(OpenraftFilter), || {
             let error = "connection refused";
             tracing::error!(target: "openraft::core::raft_core", error, "while requesting vote");
+            tracing::error!(target: "openraft::core::raft_core", error = "vote", "timeout");
             tracing::error!(target: "openraft::core::raft_core", error, "quit");
             let raft = "openraft::raft::Raft<_>::with_raft_state: rx recv";
             tracing::error!(target: "openraft::raft", error, "{raft} error");
@@ -209,5 +237,20 @@ mod tests {
             error.contains("torii=loud") && error.contains("torii_store=debug"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn json_line_has_one_target_key() {
+        let buffer = LogBuffer::default();
+        let writer = buffer.clone();
+        let log = fmt().json().event_format(JsonLines);
+        let log = log.with_writer(move || writer.clone()).finish();
+        tracing::subscriber::with_default(log, || {
+            tracing::error!(target = 7, "with a field");
+            tracing::error!(node = 7, "without");
+        });
+        let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
+        let keys = text.lines().map(|line| line.matches("\"target\":").count());
+        assert_eq!(keys.collect::<Vec<_>>(), [1, 1], "{text}");
     }
 }

@@ -2,9 +2,11 @@
 
 use std::env;
 use std::ffi::OsString;
+use std::num::NonZero;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::thread::available_parallelism;
 use std::time::Duration;
 
 use super::DataplaneError;
@@ -44,11 +46,11 @@ impl EnvoyOptions {
         if let Some(levels) = &self.component_log_level {
             add(["--component-log-level", levels]);
         }
-        if let Some(count) = self.concurrency {
-            add(["--concurrency", &count.to_string()]);
-        } else if cfg!(target_os = "linux") {
-            arguments.push("--cpuset-threads".into());
-        }
+        // Older Envoy versions ignore CPU limits without `--cpuset-threads`, and newer ones warn
+        // about that flag.
+        let available = || available_parallelism().map_or(1, NonZero::get).to_string();
+        let count = self.concurrency.map(|count| count.to_string());
+        add(["--concurrency", &count.unwrap_or_else(available)]);
         arguments.push("--disable-hot-restart".into());
         arguments
     }

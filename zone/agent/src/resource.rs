@@ -141,10 +141,11 @@ impl StartingProxy {
                 documents.len()
             )));
         };
-        for warning in document.warnings.iter() {
+        let parsed = &document.resource;
+        let spec_warnings = parsed.kind.warnings(&parsed.spec).unwrap_or_default();
+        for warning in document.warnings.iter().chain(spec_warnings.iter()) {
             tracing::warn!(file, field = warning.field, "{}", warning.reason);
         }
-        let parsed = &document.resource;
         let Some(proxy_type) = ProxyType::from_kind(parsed.key.kind.as_str()) else {
             return Err(invalid(format!(
                 "found a {}; expected a Dataplane, ZoneIngress or ZoneEgress",

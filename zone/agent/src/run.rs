@@ -6,17 +6,14 @@ use std::path::{Path, PathBuf};
 
 use http::Uri;
 use jiff::Timestamp;
-use torii_auth::token;
-use torii_client::context::RedactedString;
-use torii_client::{ConnectVia, HttpTransport};
 use torii_dns::DnsServer;
 use torii_runtime::StopSignals;
 
 use crate::{
     AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
     LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessPort, ShutdownPlan,
-    SocketDir, SocketPaths, StartingProxy, WorkDir, XdsProxy, fetch_bootstrap, find_envoy,
-    patch_bootstrap, read_input_async, read_version, supervise, wait_for_port,
+    SocketDir, SocketPaths, StartingProxy, WorkDir, XdsProxy, ZoneCredentials, fetch_bootstrap,
+    find_envoy, patch_bootstrap, read_input_async, read_version, supervise, wait_for_port,
 };
 use torii_runtime::process::Launcher;
 
@@ -50,26 +47,9 @@ impl AgentFlags {
     /// Fetches and writes the Envoy bootstrap and starts the local services.
     async fn prepare(&self) -> Result<PreparedProxy, DataplaneError> {
         let proxy = self.load_proxy().await?;
-        let token = match &self.dataplane_token_file {
-            Some(path) => {
-                let flag = "--dataplane-token-file";
-                let token = token::from_text(&read_input_async(flag, path).await?, path);
-                let token = token.map_err(|error| DataplaneError::Flag {
-                    flag,
-                    reason: error.to_string(),
-                })?;
-                Some(RedactedString::new(&token))
-            }
-            None => None,
-        };
-        let ca = read_input_async("--ca-cert-file", &self.ca_cert_file).await?;
+        let token_file = self.dataplane_token_file.as_deref();
+        let mut credentials = ZoneCredentials::read(&self.ca_cert_file, token_file).await?;
         let zone = self.zone_url()?;
-        // The xDS stream to the same port never uses a proxy either.
-        let transport = HttpTransport::new(&zone, &ca, &ConnectVia::Direct);
-        let transport = transport.map_err(|error| DataplaneError::Flag {
-            flag: "--ca-cert-file",
-            reason: error.to_string(),
-        })?;
         let envoy = find_envoy(self.envoy.as_deref())?;
         let envoy_version = read_version(&envoy).await?;
         if let Some(address) = proxy.listen_address {
@@ -81,18 +61,9 @@ impl AgentFlags {
         let access_logs = start_access_logs(sockets.dir(), &proxy);
         let dns_server = self.bind_dns_server(&proxy).await?;
         let mut request = ProxyRequest {
-            dataplane_token: token
-                .as_ref()
-                .map(|token| token.expose().to_owned())
-                .unwrap_or_default(),
-            dataplane_token_path: self
-                .dataplane_token_file
-                .as_deref()
-                .map(absolute_path)
-                .unwrap_or_default(),
+            dataplane_token_path: token_file.map(absolute_path).unwrap_or_default(),
             proxy_type: proxy.proxy_type.as_str(),
             dataplane_resource: proxy.document.clone(),
-            ca_cert: ca,
             // Envoy creates files in this directory.
             workdir: absolute_path(sockets.dir()),
             system_ca_path: system_ca_path(),
@@ -129,10 +100,10 @@ impl AgentFlags {
             "fetching the Envoy bootstrap"
         );
         let client = BootstrapClient {
-            transport: &transport,
+            zone: &zone,
             retry_timeout: self.retry_timeout.0,
         };
-        let bootstrap = fetch_bootstrap(&client, &request, |reason| {
+        let bootstrap = fetch_bootstrap(&client, request, &mut credentials, |reason| {
             tracing::warn!(reason, "failed to fetch the Envoy bootstrap; retrying");
         })
         .await?;
@@ -148,10 +119,7 @@ impl AgentFlags {
                 reason: format!("invalid bootstrap: {reason}"),
             }
         })?;
-        let token_file = self.dataplane_token_file.as_deref();
-        let envoy_admin = EnvoyAdmin::new(&admin);
-        let ca = &request.ca_cert;
-        let xds_proxy = XdsProxy::open(&xds_socket, &zone, ca, token_file, token, envoy_admin);
+        let xds_proxy = XdsProxy::open(&xds_socket, &zone, credentials, EnvoyAdmin::new(&admin));
         let xds_proxy = xds_proxy.map_err(|error| DataplaneError::WorkDir {
             path: xds_socket,
             source: io::Error::other(error),

@@ -156,7 +156,13 @@ mod tests {
         let (admin, socket) = (dir.path().join("admin.sock"), dir.path().join("zone.sock"));
         let admin = EnvoyAdmin::new(&admin);
         let shutdown = ShutdownPlan {
-            xds_proxy: XdsProxy::open(&socket, &zone, "", None, None, admin.clone()).unwrap(),
+            xds_proxy: XdsProxy::open(
+                &socket,
+                &zone,
+                crate::ZoneCredentials::with_ca(""),
+                admin.clone(),
+            )
+            .unwrap(),
             local_services: None,
             admin,
             drain_time: Duration::from_secs(10),

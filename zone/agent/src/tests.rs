@@ -5,7 +5,6 @@ use std::time::Duration;
 use http::Uri;
 use serde_json::Value;
 
-use torii_client::{ConnectVia, HttpTransport};
 use torii_testing::stub_server::{StubReply, StubServer, unreachable_url};
 
 use super::*;
@@ -26,13 +25,13 @@ async fn fetch_from(
     retry_timeout: Duration,
 ) -> (Result<Vec<u8>, DataplaneError>, Vec<String>) {
     let zone: Uri = url.parse().unwrap();
-    let transport = HttpTransport::new(&zone, ca, &ConnectVia::Direct).unwrap();
+    let mut credentials = ZoneCredentials::with_ca(ca);
     let mut reasons = Vec::new();
     let client = BootstrapClient {
-        transport: &transport,
+        zone: &zone,
         retry_timeout,
     };
-    let result = fetch_bootstrap(&client, &request(), |reason| {
+    let result = fetch_bootstrap(&client, request(), &mut credentials, |reason| {
         reasons.push(reason.to_owned())
     })
     .await;

@@ -1,15 +1,16 @@
 //! The xDS proxy: forwards Envoy's gRPC streams from a Unix socket to the zone over TLS, adding the
 //! proxy's token.
 //!
-//! The token file is reread for each stream. When a token expires, the zone closes its streams and
-//! Envoy reconnects with the renewed token, without affecting traffic. Envoy never sees the token.
+//! The CA file and the token file are reread for each stream. When a token expires, the zone closes
+//! its streams and Envoy reconnects with the renewed token, without affecting traffic. Envoy never
+//! sees the token, and has no connection of its own to the zone.
 
 mod body;
 mod load_reports;
 
 use std::convert::Infallible;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -28,12 +29,10 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use torii_auth::token;
 
-use torii_client::context::RedactedString;
 use torii_client::{ClientError, root_cause, tls_config};
 
-use super::{EndpointFailures, EnvoyAdmin};
+use super::{EndpointFailures, EnvoyAdmin, ZoneCredentials};
 
 use body::{RequestStream, ResponseStream};
 use load_reports::EnrichedLoadReports;
@@ -56,14 +55,14 @@ pub(crate) struct XdsProxy {
 /// Body of a stream from Envoy to the zone.
 type UpstreamBody = Either<RequestStream, EnrichedLoadReports>;
 
+type ZoneClient = legacy::Client<HttpsConnector<HttpConnector>, UpstreamBody>;
+
 /// Forwards streams to the zone.
 #[derive(Debug)]
 struct StreamForwarder {
-    client: legacy::Client<HttpsConnector<HttpConnector>, UpstreamBody>,
     zone: Uri,
-    token_file: Option<PathBuf>,
-    /// The last valid token. The file may be empty or incomplete while it is being rewritten.
-    token: Mutex<Option<RedactedString>>,
+    /// The current credentials, and a client that trusts their CA.
+    upstream: Mutex<(ZoneCredentials, ZoneClient)>,
     shutdown: CancellationToken,
     /// Endpoint failures that Envoy omits from its load reports.
     failures: Arc<tokio::sync::Mutex<EndpointFailures>>,
@@ -72,39 +71,22 @@ struct StreamForwarder {
 }
 
 impl XdsProxy {
-    /// Listens on `socket` and forwards streams to `zone`, verifying it with the PEM certificates
-    /// in `ca`.
-    ///
-    /// `token` is the initial content of `token_file`, which may be a pipe that can be read only
-    /// once. `admin` is the admin API of the Envoy that opens the streams.
+    /// Listens on `socket` and forwards streams to `zone`. `admin` is the admin API of the Envoy
+    /// that opens the streams.
     ///
     /// # Errors
     /// Fails if the CA is invalid or the socket cannot be bound.
     pub(crate) fn open(
         socket: &Path,
         zone: &Uri,
-        ca: &str,
-        token_file: Option<&Path>,
-        token: Option<RedactedString>,
+        credentials: ZoneCredentials,
         admin: EnvoyAdmin,
     ) -> Result<Self, XdsProxyError> {
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls_config(ca)?)
-            .https_only()
-            .enable_http2()
-            .wrap_connector(tcp_connector());
-        let client = legacy::Client::builder(TokioExecutor::new())
-            .http2_only(true)
-            .timer(TokioTimer::new())
-            .http2_keep_alive_interval(PING_INTERVAL)
-            .http2_keep_alive_timeout(PING_TIMEOUT)
-            .build(connector);
+        let client = zone_client(credentials.ca())?;
         let shutdown = CancellationToken::new();
         let forwarder = Arc::new(StreamForwarder {
-            client,
             zone: zone.clone(),
-            token_file: token_file.map(Path::to_owned),
-            token: Mutex::new(token),
+            upstream: Mutex::new((credentials, client)),
             shutdown: shutdown.clone(),
             failures: Arc::new(tokio::sync::Mutex::new(EndpointFailures::new(admin))),
             last_error: Arc::default(),
@@ -175,11 +157,11 @@ impl StreamForwarder {
         if self.shutdown.is_cancelled() {
             return unavailable("the proxy is shutting down");
         }
-        let request = match self.to_upstream(request) {
-            Ok(request) => request,
+        let (client, request) = match self.to_upstream(request) {
+            Ok(upstream) => upstream,
             Err(reason) => return self.fail(&reason),
         };
-        match self.client.request(request).await {
+        match client.request(request).await {
             Ok(response) => {
                 if !log_grpc_error(&self.last_error, response.headers())
                     && !self.last_error().is_empty()
@@ -194,8 +176,12 @@ impl StreamForwarder {
         }
     }
 
-    /// Readdresses the request to the zone and adds the current token.
-    fn to_upstream(&self, request: Request<Incoming>) -> Result<Request<UpstreamBody>, String> {
+    /// Readdresses the request to the zone and adds the current token. Also returns the client to
+    /// send it with.
+    fn to_upstream(
+        &self,
+        request: Request<Incoming>,
+    ) -> Result<(ZoneClient, Request<UpstreamBody>), String> {
         let (mut head, body) = request.into_parts();
         let body = RequestStream::new(body, self.shutdown.clone());
         let body = if head.uri.path() == load_reports::PATH {
@@ -208,27 +194,17 @@ impl StreamForwarder {
         head.uri = Uri::from_parts(uri).map_err(|error| error.to_string())?;
         head.version = Version::HTTP_2;
         head.headers.remove(AUTHORIZATION);
-        if let Some(token) = self.reload_token()? {
+        let (credentials, client) = &mut *lock(&self.upstream);
+        if credentials.reload() {
+            *client = zone_client(credentials.ca()).map_err(|error| error.to_string())?;
+        }
+        if let Some(token) = credentials.token() {
             let mut value =
                 HeaderValue::try_from(token.expose()).map_err(|error| error.to_string())?;
             value.set_sensitive(true);
             head.headers.insert(AUTHORIZATION, value);
         }
-        Ok(Request::from_parts(head, body))
-    }
-
-    fn reload_token(&self) -> Result<Option<RedactedString>, String> {
-        let Some(file) = &self.token_file else {
-            return Ok(None);
-        };
-        let read = token::from_file(file);
-        let mut last = lock(&self.token);
-        match read {
-            Ok(token) => *last = Some(RedactedString::new(&token)),
-            Err(_) if last.is_some() => {}
-            Err(error) => return Err(error.to_string()),
-        }
-        Ok(last.clone())
+        Ok((client.clone(), Request::from_parts(head, body)))
     }
 
     fn fail(&self, reason: &str) -> ProxyResponse {
@@ -287,6 +263,21 @@ fn unavailable(reason: &str) -> ProxyResponse {
         headers.insert("grpc-message", message);
     }
     response
+}
+
+/// Returns an HTTP/2 client that trusts only the PEM certificates in `ca`.
+fn zone_client(ca: &str) -> Result<ZoneClient, ClientError> {
+    let connector = HttpsConnectorBuilder::new()
+        .with_tls_config(tls_config(ca)?)
+        .https_only()
+        .enable_http2()
+        .wrap_connector(tcp_connector());
+    Ok(legacy::Client::builder(TokioExecutor::new())
+        .http2_only(true)
+        .timer(TokioTimer::new())
+        .http2_keep_alive_interval(PING_INTERVAL)
+        .http2_keep_alive_timeout(PING_TIMEOUT)
+        .build(connector))
 }
 
 /// Returns a TCP connector with a short connect timeout. HTTP/2 pings detect a dead connection.

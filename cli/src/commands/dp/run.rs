@@ -21,7 +21,7 @@ The file contains one of these resources. {{ name }} is replaced with the value 
 Envoy logs to standard error. On SIGTERM or SIGINT, the proxy deregisters from its zone, drains in-flight requests and
 exits. A second signal stops it immediately. The exit code is Envoy's.
 
-The token file is reread whenever Envoy connects to the zone. To renew the token, overwrite the file before it expires.
+The CA file and the token file are reread whenever Envoy connects to the zone. To replace either, overwrite the file.
 The Envoy admin API listens on a Unix socket that only its owner can access. The path is logged at startup:
   curl --unix-socket PATH http://envoy/stats";
 

@@ -16,7 +16,11 @@ use crate::recorded::{load_recording, text};
 
 /// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
 /// reason.
-const INTENTIONAL_DIFFERENCES: [(&str, &str); 7] = [
+const INTENTIONAL_DIFFERENCES: [(&str, &str); 8] = [
+    (
+        "dynamicResources.adsConfig.grpcServices.0.envoyGrpc.retryPolicy",
+        "proxies reconnect within seconds after a zone restarts",
+    ),
     (
         "admin.allowPaths",
         "any local user can reach the admin port, and the configuration contains the token",

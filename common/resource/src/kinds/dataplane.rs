@@ -15,7 +15,7 @@ use crate::kind::{
 };
 use crate::meta::label;
 use crate::tags::{self, Tags};
-use crate::validation::address_error;
+use crate::validation::{address_error, listen_address_warnings};
 use crate::violation::Violations;
 
 /// The `Dataplane` kind.
@@ -107,6 +107,17 @@ impl Kind for Dataplane {
             violations.add("networking.gateway.type", "must be BUILTIN or DELEGATED");
         }
         violations
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        let listens_on_address = |networking: &&Networking| {
+            let gateway = networking.gateway.as_ref();
+            let mut inbounds = networking.inbound.iter();
+            gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin)
+                || inbounds.any(|inbound| inbound.address.is_empty())
+        };
+        let networking = spec.networking.as_ref().filter(listens_on_address);
+        listen_address_warnings(networking.map_or("", |networking| &networking.address))
     }
 
     fn computed_labels(spec: &Self::Spec) -> ComputedLabels {

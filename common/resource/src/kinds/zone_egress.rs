@@ -4,7 +4,9 @@ use torii_proto::kuma::mesh::v1alpha1::ZoneEgress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::validation::{check_admin_port, check_optional_address, check_port, require_address};
+use crate::validation::{
+    check_admin_port, check_optional_address, check_port, listen_address_warnings, require_address,
+};
 use crate::violation::Violations;
 
 /// The `ZoneEgress` kind.
@@ -47,6 +49,11 @@ impl Kind for ZoneEgress {
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let networking = spec.networking.as_ref();
         require_address(networking.map(|networking| networking.address.as_str()))
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        let networking = spec.networking.as_ref();
+        listen_address_warnings(networking.map_or("", |networking| &networking.address))
     }
 
     fn computed_labels(_spec: &Self::Spec) -> ComputedLabels {

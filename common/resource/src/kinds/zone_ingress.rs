@@ -8,7 +8,7 @@ use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::validation::{advertised_address_error, require_address};
+use crate::validation::{advertised_address_error, listen_address_warnings, require_address};
 use crate::violation::Violations;
 
 /// The `ZoneIngress` kind.
@@ -47,6 +47,11 @@ impl Kind for ZoneIngress {
             violations.add("networking.advertisedAddress", reason);
         }
         violations
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        let networking = spec.networking.as_ref();
+        listen_address_warnings(networking.map_or("", |networking| &networking.address))
     }
 
     fn computed_labels(_spec: &Self::Spec) -> ComputedLabels {

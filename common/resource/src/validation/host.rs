@@ -105,6 +105,21 @@ pub(crate) fn require_address(address: Option<&str>) -> Violations {
     violations
 }
 
+/// Warns if `networking.address` is a hostname, on which Envoy cannot listen. Kuma accepts it, and
+/// it works as the address of an endpoint that has no proxy.
+pub(crate) fn listen_address_warnings(address: &str) -> Violations {
+    let mut warnings = Violations::new();
+    if !is_ip(address) && is_dns_name(address) {
+        warnings.add(
+            "networking.address",
+            format!(
+                "a proxy cannot listen on the hostname {address:?} and will accept no connections: use an IP address of its host"
+            ),
+        );
+    }
+    warnings
+}
+
 /// Rejects an admin port that conflicts with the port on which a zone proxy listens
 /// (resources §3.6).
 pub(crate) fn check_admin_port(

@@ -37,6 +37,9 @@ impl Messages for LocalTransport {
     fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
         let (store, peer) = (self.0.lock().unwrap().get(&peer.id).cloned(), peer.clone());
         Box::pin(async move {
+            if peer.name == "hung" {
+                return std::future::pending().await;
+            }
             let not_sent = RpcError::NotSent {
                 peer: peer.name,
                 reason: "node is down".to_owned(),
@@ -56,10 +59,10 @@ async fn filter_matches_harmless_openraft_errors() {
     let _log = tracing::subscriber::set_default(errors().with(filtered.clone()));
     let count = || filtered.0.lock().unwrap().len();
     let (local, dir) = (LocalTransport::default(), tempfile::tempdir().unwrap());
-    let members = ["a", "b", "c"].map(|name| Member::new(name, name));
+    let members = ["a", "b", "c", "down", "hung"].map(|name| Member::new(name, name));
 
-    // The third node is down and does not vote.
-    for member in &members[..2] {
+    // The last two nodes do not vote.
+    for member in &members[..3] {
         let data = dir.path().join(&member.name);
         let keys = StoreKeys::from_secret([7; 32]);
         let config = StoreConfig::replicated(member, members.to_vec(), data, keys);
@@ -69,8 +72,8 @@ async fn filter_matches_harmless_openraft_errors() {
     }
     let store = local.0.lock().unwrap()[&members[0].id].clone();
     write_with_retry(&store, put("one", "1")).await;
-    eventually("a failed vote request", async || {
-        (count() >= 1).then_some(())
+    eventually("a failed and a timed-out vote request", async || {
+        (count() >= 2).then_some(())
     })
     .await;
 
@@ -79,7 +82,7 @@ async fn filter_matches_harmless_openraft_errors() {
     eventually("a dropped response", async || {
         let mut request = Box::pin(store.remove_learners(no_learners.clone()));
         let _ = futures::poll!(&mut request);
-        (count() >= 2).then_some(())
+        (count() >= 3).then_some(())
     })
     .await;
 
@@ -94,5 +97,5 @@ async fn filter_matches_harmless_openraft_errors() {
     }
     // The last request logs two errors: that there was no response, and why.
     let filtered = filtered.0.lock().unwrap();
-    assert_eq!(filtered.len(), 4, "{filtered:?}");
+    assert_eq!(filtered.len(), 5, "{filtered:?}");
 }

@@ -7,9 +7,14 @@ use torii_testing::stub_server::{StubReply, StubServer};
 
 use super::*;
 
-/// Returns an admin client for a socket that does not exist.
-fn admin(dir: &tempfile::TempDir) -> EnvoyAdmin {
-    EnvoyAdmin::new(&dir.path().join("admin"))
+/// Starts a proxy with its socket `s`, CA file `ca` and token file `t` in `dir`.
+async fn open_proxy(dir: &Path, zone: &str, ca_pem: &str) -> XdsProxy {
+    let (ca, token) = (dir.join("ca"), dir.join("t"));
+    std::fs::write(&ca, ca_pem).unwrap();
+    std::fs::write(&token, "xx.yy.zz").unwrap();
+    let credentials = ZoneCredentials::read(&ca, Some(&token)).await.unwrap();
+    let admin = EnvoyAdmin::new(&dir.join("admin"));
+    XdsProxy::open(&dir.join("s"), &zone.parse().unwrap(), credentials, admin).unwrap()
 }
 
 async fn open_stream(socket: &Path) -> Response<Incoming> {
@@ -30,12 +35,8 @@ async fn each_stream_uses_current_token() {
     let zone = StubServer::https(&[StubReply::respond(200, "welcome")]).await;
     let dir = tempfile::tempdir().unwrap();
     let (socket, token) = (dir.path().join("s"), dir.path().join("t"));
-    let uri = zone.url().parse().unwrap();
-    let proxy =
-        XdsProxy::open(&socket, &uri, &zone.ca_pem, Some(&token), None, admin(&dir)).unwrap();
+    let proxy = open_proxy(dir.path(), &zone.url(), &zone.ca_pem).await;
 
-    let rejected = open_stream(&socket).await;
-    assert_eq!(rejected.headers()["grpc-status"], UNAVAILABLE);
     // While a token is being rewritten, the file is first empty and then incomplete.
     for text in ["aa.bb.cc\n", "", "dd.e", "dd.ee.ff\n"] {
         std::fs::write(&token, text).unwrap();
@@ -60,38 +61,59 @@ async fn each_stream_uses_current_token() {
     assert_eq!(zone.requests().len(), 4);
 }
 
-/// As with `--dataplane-token-file <(…)` or standard input.
 #[tokio::test]
-async fn token_from_pipe_is_reused() {
+async fn each_stream_uses_last_valid_ca() {
+    let replies = [StubReply::respond(200, "welcome")];
+    let (other, zone) = (
+        StubServer::https(&replies).await,
+        StubServer::https(&replies).await,
+    );
+    let dir = tempfile::tempdir().unwrap();
+    let _proxy = open_proxy(dir.path(), &zone.url(), &other.ca_pem).await;
+    let (old, new) = (other.ca_pem.as_str(), zone.ca_pem.as_str());
+    for (step, (text, is_trusted)) in [
+        (old, false),
+        (new, true),
+        ("", true),
+        (&old[..old.len() / 2], true),
+        (old, false),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        std::fs::write(dir.path().join("ca"), text).unwrap();
+        let response = open_stream(&dir.path().join("s")).await;
+        let failed = response.headers().contains_key("grpc-status");
+        assert_eq!(!failed, is_trusted, "step {step}");
+    }
+}
+
+/// As with `--dataplane-token-file <(…)`. Opening a pipe without a writer would block.
+#[tokio::test]
+async fn credentials_from_pipes_are_reused() {
     let zone = StubServer::https(&[StubReply::respond(200, "welcome")]).await;
     let dir = tempfile::tempdir().unwrap();
-    let (socket, empty) = (dir.path().join("s"), dir.path().join("t"));
-    std::fs::write(&empty, "").unwrap();
-    let uri = zone.url().parse().unwrap();
-    let token = Some(RedactedString::new("aa.bb.cc"));
-    let admin = admin(&dir);
-    let _proxy = XdsProxy::open(&socket, &uri, &zone.ca_pem, Some(&empty), token, admin).unwrap();
-    open_stream(&socket).await;
-    assert_eq!(zone.requests()[0].headers[AUTHORIZATION], "aa.bb.cc");
+    let _proxy = open_proxy(dir.path(), &zone.url(), &zone.ca_pem).await;
+    for file in ["ca", "t"].map(|name| dir.path().join(name)) {
+        std::fs::remove_file(&file).unwrap();
+        let created = std::process::Command::new("mkfifo").arg(file).status();
+        assert!(created.unwrap().success());
+    }
+    open_stream(&dir.path().join("s")).await;
+    assert_eq!(zone.requests()[0].headers[AUTHORIZATION], "xx.yy.zz");
 }
 
 #[tokio::test]
 async fn unreachable_zone_returns_unavailable() {
     let dir = tempfile::tempdir().unwrap();
-    let socket = dir.path().join("s");
+    let ca_pem = StubServer::https(&[StubReply::respond(200, "")])
+        .await
+        .ca_pem;
     let unreachable = torii_testing::stub_server::unreachable_url()
         .await
         .replace("http://", "https://");
-    let _proxy = XdsProxy::open(
-        &socket,
-        &unreachable.parse().unwrap(),
-        "",
-        None,
-        None,
-        admin(&dir),
-    )
-    .unwrap();
-    let response = open_stream(&socket).await;
+    let _proxy = open_proxy(dir.path(), &unreachable, &ca_pem).await;
+    let response = open_stream(&dir.path().join("s")).await;
     assert_eq!(response.headers()["grpc-status"], UNAVAILABLE);
 }
 

@@ -94,12 +94,17 @@ fn load(view: &View, mesh: &str, ca_backend: &CaBackend, cached: Option<CachedCa
         return cached;
     }
     let result = parse_ca(ca_backend, &material);
-    if let Err(reason) = &result {
-        tracing::warn!(
+    match (&result, &material) {
+        (Ok(_), _) => {}
+        // A zone receives the key only after the mesh's first proxy has connected (decision 007).
+        (Err(reason), (Some(_), None)) => {
+            tracing::info!(mesh, reason, "waiting for the mesh CA key")
+        }
+        (Err(reason), _) => tracing::warn!(
             mesh,
             error = reason,
             "mesh CA is unusable; cannot issue workload certificates"
-        );
+        ),
     }
     CachedCa {
         error: result.as_ref().err().cloned(),

@@ -45,6 +45,8 @@ pub(crate) enum BootstrapProxyType {
 
 /// Maximum downstream connections of a gateway (gateway-xds §0.5).
 const MAX_DOWNSTREAM_CONNECTIONS: &str = "50000";
+/// A sidecar has no connection limit, but Envoy logs a warning unless one is set.
+const UNLIMITED_CONNECTIONS: &str = "2147483647";
 const ADMIN_ADDRESS: &str = "127.0.0.1";
 /// Oldest Envoy version known to support `admin.allow_paths`. An older version would fail to start
 /// with it.
@@ -58,6 +60,10 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
         BootstrapProxyType::Ingress | BootstrapProxyType::Egress => "",
         BootstrapProxyType::Sidecar | BootstrapProxyType::Gateway => &request.mesh,
     };
+    // Envoy's default backoff grows to 30 s, which would delay changes after a zone restarts.
+    let mut ads = ads_service(&request.dataplane_token);
+    ads["envoyGrpc"]["retryPolicy"] =
+        json!({ "retryBackOff": { "baseInterval": "0.500s", "maxInterval": "3s" } });
     let mut document = json!({
         "node": {
             "id": format!("{mesh}.{}", request.name),
@@ -70,7 +76,7 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
                 "apiType": if request.supports_delta() { "DELTA_GRPC" } else { "GRPC" },
                 "transportApiVersion": "V3",
                 "setNodeOnFirstMessageOnly": true,
-                "grpcServices": [ads_service(&request.dataplane_token)],
+                "grpcServices": [ads],
             },
             "cdsConfig": { "ads": {}, "initialFetchTimeout": "0s", "resourceApiVersion": "V3" },
             "ldsConfig": { "ads": {}, "initialFetchTimeout": "0s", "resourceApiVersion": "V3" },
@@ -109,8 +115,12 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
         document["bootstrapExtensions"] = tunnel_extensions();
     }
     if settings.proxy_type != BootstrapProxyType::Sidecar {
-        document["overloadManager"] = overload_manager(request.resources.max_heap_size_bytes);
+        document["overloadManager"] = overload_manager(
+            MAX_DOWNSTREAM_CONNECTIONS,
+            request.resources.max_heap_size_bytes,
+        );
     } else {
+        document["overloadManager"] = overload_manager(UNLIMITED_CONNECTIONS, 0);
         if settings.has_service_probe {
             // Application health checks (control-plane-api §13). Enabled only when needed: if the
             // stream is rejected, Envoy reopens it twice a second without backoff and sends its
@@ -281,12 +291,12 @@ fn tunnel_extensions() -> Value {
     ])
 }
 
-fn overload_manager(max_heap_size_bytes: u64) -> Value {
+fn overload_manager(max_connections: &str, max_heap_size_bytes: u64) -> Value {
     let mut monitors = vec![json!({
         "name": "envoy.resource_monitors.global_downstream_max_connections",
         "typedConfig": {
             "@type": "type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig",
-            "maxActiveDownstreamConnections": MAX_DOWNSTREAM_CONNECTIONS,
+            "maxActiveDownstreamConnections": max_connections,
         },
     })];
     let mut actions = Vec::new();

@@ -5,7 +5,7 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
 use super::Dataplane;
 use crate::format::universal;
 use crate::kind::{AdmissionContext, Kind as _, Mode};
-use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields};
+use crate::kinds::test_util::{kuma_fields, kuma_violations, strict_fields, warned_fields};
 
 const NONE: [&str; 0] = [];
 
@@ -238,4 +238,40 @@ fn transparent_proxying_requires_valid_distinct_ports() {
         fields("redirectPortInbound: 15001, redirectPortOutbound: 15001"),
         [format!("{path}.redirectPortOutbound")]
     );
+}
+
+#[test]
+fn hostname_gets_warning_only_if_proxy_listens_on_it() {
+    let tags = "tags: {kuma.io/service: web}";
+    for (kind, rest, is_listener) in [
+        (
+            "Dataplane",
+            format!("inbound: [{{port: 80, {tags}}}]"),
+            true,
+        ),
+        (
+            "Dataplane",
+            format!("gateway: {{type: BUILTIN, {tags}}}"),
+            true,
+        ),
+        (
+            "Dataplane",
+            format!("gateway: {{type: DELEGATED, {tags}}}"),
+            false,
+        ),
+        (
+            "Dataplane",
+            format!("inbound: [{{address: 10.0.0.1, port: 80, {tags}}}]"),
+            false,
+        ),
+        ("ZoneIngress", "port: 10001".to_owned(), true),
+        ("ZoneEgress", "port: 10002".to_owned(), true),
+    ] {
+        for (address, is_hostname) in [("vm-1.example.com", true), ("fd00::1", false)] {
+            let yaml =
+                format!("type: {kind}\nname: d\nnetworking: {{address: '{address}', {rest}}}");
+            let expected = (is_listener && is_hostname).then_some("networking.address");
+            assert_eq!(warned_fields(&yaml), expected.as_slice(), "{yaml}");
+        }
+    }
 }

@@ -144,7 +144,10 @@ fn check_inbound(path: &str, inbound: &Inbound, proxy_address: &str, violations:
     if !inbound.service_address.is_empty() {
         let field = format!("{path}.serviceAddress");
         if !is_ip(&inbound.service_address) {
-            violations.add(field.as_str(), "serviceAddress has to be valid IP address");
+            violations.add(
+                field.as_str(),
+                "serviceAddress has to be valid IP address. To reach an application by hostname, use an ExternalService",
+            );
         }
         let same_port = inbound.service_port == 0 || inbound.service_port == inbound.port;
         for (other, name) in [

@@ -115,3 +115,13 @@ fn unusable_tls_settings_fail_only_strict_validation() {
         assert_eq!(strict_fields(&yaml), [field], "{tls}");
     }
 }
+
+#[test]
+fn wildcard_address_is_rejected_with_alternatives() {
+    let found = kuma_violations(&service("{address: '*.example.com:443'}", TAGS));
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(
+        found[0].contains("Wildcards are not supported"),
+        "{found:?}"
+    );
+}

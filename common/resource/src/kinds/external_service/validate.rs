@@ -39,7 +39,13 @@ fn check_address(address: &str, violations: &mut Violations) {
         violations.add(path, "unable to parse address: use HOST:PORT");
     }
     let (host, number) = host_port.unwrap_or_default();
-    if !is_host(host) {
+    if host.contains('*') {
+        violations.add(
+            path,
+            "address has to be valid IP address or domain name. Wildcards are not supported: create an ExternalService for each \
+             hostname, or allow traffic to leave the mesh with the Mesh's networking.outbound.passthrough",
+        );
+    } else if !is_host(host) {
         violations.add(path, "address has to be valid IP address or domain name");
     }
     let number = number

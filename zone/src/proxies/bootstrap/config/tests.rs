@@ -199,3 +199,15 @@ fn admin_api_blocks_config_dump_and_quit() {
         assert!(!allowed.contains(secret), "{allowed}");
     }
 }
+
+#[test]
+fn every_proxy_type_reconnects_within_seconds_and_has_connection_limit() {
+    use BootstrapProxyType::{Egress, Gateway, Ingress, Sidecar};
+    for proxy_type in [Sidecar, Gateway, Ingress, Egress] {
+        let document = build_bootstrap(&request(), &settings("127.0.0.21", proxy_type));
+        let ads = &document["dynamicResources"]["adsConfig"]["grpcServices"][0]["envoyGrpc"];
+        assert_eq!(ads["retryPolicy"]["retryBackOff"]["maxInterval"], "3s");
+        let monitor = &document["overloadManager"]["resourceMonitors"][0]["typedConfig"];
+        assert!(monitor["maxActiveDownstreamConnections"].is_string());
+    }
+}

@@ -1,0 +1,112 @@
+//! The zone's CA certificate and the proxy's token, reread from their files for each connection
+//! attempt. A proxy therefore follows a renewed token or a reinstalled zone without a restart.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use torii_auth::token;
+use torii_client::context::RedactedString;
+use torii_client::tls_config;
+
+use super::{DataplaneError, read_input_async};
+
+const CA_FLAG: &str = "--ca-cert-file";
+const TOKEN_FLAG: &str = "--dataplane-token-file";
+
+/// The last valid contents of the CA file and the token file.
+#[derive(Debug)]
+pub(crate) struct ZoneCredentials {
+    ca_file: PathBuf,
+    token_file: Option<PathBuf>,
+    ca: String,
+    token: Option<RedactedString>,
+}
+
+impl ZoneCredentials {
+    /// Reads both files. Each may be a pipe, or `-` for standard input.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or is invalid.
+    pub(crate) async fn read(
+        ca_file: &Path,
+        token_file: Option<&Path>,
+    ) -> Result<Self, DataplaneError> {
+        let token = match token_file {
+            Some(path) => Some(parse_token(
+                &read_input_async(TOKEN_FLAG, path).await?,
+                path,
+            )?),
+            None => None,
+        };
+        Ok(Self {
+            ca: parse_ca(read_input_async(CA_FLAG, ca_file).await?)?,
+            token,
+            ca_file: ca_file.to_owned(),
+            token_file: token_file.map(Path::to_owned),
+        })
+    }
+
+    /// Rereads the files, and returns whether the CA changed. A file that is missing, empty or
+    /// incomplete is probably being rewritten, so its last valid contents stay in use.
+    pub(crate) fn reload(&mut self) -> bool {
+        let token_file = self.token_file.as_deref();
+        if let Some(token) = token_file.and_then(|path| parse_token(&reread(path)?, path).ok()) {
+            self.token = Some(token);
+        }
+        let changed = reread(&self.ca_file).filter(|text| *text != self.ca);
+        let Some(ca) = changed.and_then(|text| parse_ca(text).ok()) else {
+            return false;
+        };
+        tracing::info!(file = %self.ca_file.display(), "reloaded the zone's CA certificate");
+        self.ca = ca;
+        true
+    }
+
+    /// Returns the PEM certificates that verify the zone.
+    pub(crate) fn ca(&self) -> &str {
+        &self.ca
+    }
+
+    /// Returns the proxy's token, if it has one.
+    pub(crate) fn token(&self) -> Option<&RedactedString> {
+        self.token.as_ref()
+    }
+}
+
+/// Reads a regular file. A pipe can be read only once, and a second attempt could block forever.
+fn reread(path: &Path) -> Option<String> {
+    path.is_file().then(|| fs::read_to_string(path).ok())?
+}
+
+fn parse_ca(text: String) -> Result<String, DataplaneError> {
+    let reason = match tls_config(&text) {
+        Ok(_) if text.trim().is_empty() => "the file is empty; use the zone's ca.crt".to_owned(),
+        Ok(_) => return Ok(text),
+        Err(error) => error.to_string(),
+    };
+    Err(DataplaneError::Flag {
+        flag: CA_FLAG,
+        reason,
+    })
+}
+
+fn parse_token(text: &str, path: &Path) -> Result<RedactedString, DataplaneError> {
+    let token = token::from_text(text, path).map_err(|error| DataplaneError::Flag {
+        flag: TOKEN_FLAG,
+        reason: error.to_string(),
+    })?;
+    Ok(RedactedString::new(&token))
+}
+
+#[cfg(test)]
+impl ZoneCredentials {
+    /// Returns credentials without files or a token.
+    pub(crate) fn with_ca(ca: &str) -> Self {
+        Self {
+            ca_file: PathBuf::new(),
+            token_file: None,
+            ca: ca.to_owned(),
+            token: None,
+        }
+    }
+}
