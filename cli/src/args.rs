@@ -6,9 +6,9 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use torii_client::context::without_empty_variables;
 
 use crate::commands::{
-    apply, audit, completions, context, delete, demo, demo_app, describe, diff, dp, edit,
-    exec_child, explain, generate, get, global, inspect, install, status, tokens, translate, undo,
-    uninstall, version, zone,
+    api_resources, apply, audit, completions, context, delete, demo, demo_app, describe, diff, dp,
+    edit, exec_child, explain, generate, get, global, inspect, install, status, tokens, translate,
+    undo, uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -25,6 +25,7 @@ Work with a control plane:
   torii explain https://foo.example.com/api  show which route matches a request, and why
 
 Work offline:
+  torii api-resources                        list the kinds; `torii explain meshgateway.conf` shows a kind's fields
   torii translate -f gateway.yaml --proxy default/edge-gateway-1
                                              render a gateway's Envoy configuration from files
 
@@ -75,6 +76,7 @@ pub(crate) enum Command {
     Delete(delete::Delete),
     Status(status::ShowStatus),
     Explain(Box<explain::Explain>),
+    ApiResources(api_resources::ApiResources),
     Audit(audit::Audit),
     Translate(translate::Translate),
     Inspect(inspect::Inspect),

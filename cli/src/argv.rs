@@ -4,6 +4,8 @@ use std::ffi::{OsStr, OsString};
 
 use torii_resource::duration::DurationArg;
 
+use crate::commands::kind_arg;
+
 /// Connection flags that may precede the subcommand, as in other tools. Each takes a value.
 const CONNECTION_FLAGS: [&str; 6] = [
     "--address",
@@ -14,8 +16,8 @@ const CONNECTION_FLAGS: [&str; 6] = [
     "--token-file",
 ];
 
-/// Rewrites `torii --context east status` as `torii status --context east`, and `--wait 30s` as
-/// `--wait=30s`.
+/// Rewrites `torii --context east status` as `torii status --context east`, `--wait 30s` as
+/// `--wait=30s`, and kubectl's `explain KIND` as `api-resources KIND`.
 pub(crate) fn normalize(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments = arguments.into_iter();
     let mut normalized: Vec<OsString> = arguments.next().into_iter().collect();
@@ -28,7 +30,15 @@ pub(crate) fn normalize(arguments: impl IntoIterator<Item = OsString>) -> Vec<Os
             moved.extend(rest.next());
         }
     }
-    let rest: Vec<OsString> = rest.collect();
+    let mut rest: Vec<OsString> = rest.collect();
+    if let [command, subject] = &mut rest[..]
+        && command == "explain"
+        && subject.to_str().is_some_and(starts_with_kind)
+    {
+        *command = "api-resources".into();
+        // The command is offline.
+        moved.clear();
+    }
     // Arguments after `--` belong to another program.
     let end = rest.iter().position(|argument| argument == "--");
     let (own_args, passthrough) = rest.split_at(end.unwrap_or(rest.len()));
@@ -36,6 +46,10 @@ pub(crate) fn normalize(arguments: impl IntoIterator<Item = OsString>) -> Vec<Os
     normalized.append(&mut moved);
     normalized.extend(passthrough.iter().cloned());
     normalized
+}
+
+fn starts_with_kind(path: &str) -> bool {
+    kind_arg::find(path.split_once('.').map_or(path, |(kind, _)| kind)).is_ok()
 }
 
 fn is_connection_flag(argument: &OsStr) -> bool {
@@ -78,6 +92,14 @@ mod tests {
             (
                 "torii --address https://a demo-app -- --context x",
                 "torii demo-app --address https://a -- --context x",
+            ),
+            (
+                "torii explain meshgateway.conf",
+                "torii api-resources meshgateway.conf",
+            ),
+            (
+                "torii explain http://mesh.com",
+                "torii explain http://mesh.com",
             ),
             ("torii apply -f a --wait 30s", "torii apply -f a --wait=30s"),
             ("torii apply a --wait 1.5m", "torii apply a --wait=1.5m"),

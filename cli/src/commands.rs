@@ -6,6 +6,7 @@ use torii_client::RestClient;
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 
 mod admin_token;
+pub(crate) mod api_resources;
 pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod completions;
@@ -25,7 +26,7 @@ pub(crate) mod global;
 mod initial_context;
 pub(crate) mod inspect;
 pub(crate) mod install;
-mod kind_arg;
+pub(crate) mod kind_arg;
 mod manifests;
 mod proxy_arg;
 mod resource_arg;

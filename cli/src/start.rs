@@ -66,6 +66,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Delete(command) => command.run(terminal).await,
         Command::Status(command) => command.run(terminal).await,
         Command::Explain(command) => command.run(terminal).await,
+        Command::ApiResources(command) => command.run(),
         Command::Audit(command) => Box::pin(command.run(terminal)).await,
         Command::Translate(command) => command.run(terminal),
         Command::Inspect(command) => command.run(terminal).await,

@@ -172,6 +172,10 @@ pub async fn run(
     let admin_server = admin_socket::serve(
         config.data_dir.clone(),
         format!("node {node}"),
+        admin_socket::RestEndpoint {
+            address: (address, config.api_port).into(),
+            ca_file: path.join(local_ca::CA_CERTIFICATE),
+        },
         store.clone(),
         keys.clone(),
     );

@@ -283,6 +283,10 @@ impl Components {
         let admin_socket = admin_socket::serve(
             config.data_dir.clone(),
             format!("zone {}", config.name),
+            admin_socket::RestEndpoint {
+                address: (config.address, config.api_port).into(),
+                ca_file: config.data_dir.join(torii_auth::local_ca::CA_CERTIFICATE),
+            },
             store,
             keys.clone(),
         );

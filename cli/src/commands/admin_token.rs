@@ -11,8 +11,10 @@ use torii_zone::config::ZoneFlags;
 
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
-use torii_client::context::{ConnectionFlags, ContextFile, RedactedString};
+use torii_client::context::{ConnectionFlags, Context, ContextFile, RedactedString};
 use torii_resource::duration::DurationArg;
+
+use super::initial_context;
 
 const GLOBAL_EXAMPLES: &str = "\
 Run this on the host of a running node, as root or as the node's user. It works even if every token and signing key is
@@ -20,14 +22,14 @@ lost. The request is recorded in the audit log.
 
 Examples:
   torii global admin-token > admin.token      then: torii status --token-file admin.token
-  torii global admin-token --save             replace the token in the current context
+  torii global admin-token --save             save the token in this control plane's context, or create one
   torii global admin-token --dir cluster/a    for a node created by `torii global init`";
 
 const ZONE_EXAMPLES: &str = "\
 Run this on the host of a running zone, as root or as the zone's user. The request is recorded in the audit log.
 
 Example:
-  torii zone admin-token --name east --save --context east";
+  torii zone admin-token --name east --save";
 
 /// Issue a new admin token from the node's host
 #[derive(Args, Debug)]
@@ -76,7 +78,7 @@ struct TokenOptions {
     #[arg(long, value_name = "FILE", env = "TORII_CONFIG")]
     config_file: Option<PathBuf>,
 
-    /// Context for --save [default: the current context]
+    /// Context for --save [default: the one for this control plane, created if needed]
     #[arg(long, value_name = "NAME", env = "TORII_CONTEXT")]
     context: Option<String>,
 }
@@ -90,7 +92,9 @@ impl GlobalAdminToken {
         };
         let config = flags.resolve();
         let config = config.map_err(|error| Failure::Usage(error.to_string()))?;
-        self.options.issue(&config.data_dir, terminal).await
+        self.options
+            .issue(&config.data_dir, initial_context::GLOBAL, terminal)
+            .await
     }
 }
 
@@ -103,12 +107,20 @@ impl ZoneAdminToken {
         };
         let config = flags.resolve();
         let config = config.map_err(|error| Failure::Usage(error.to_string()))?;
-        self.options.issue(&config.data_dir, terminal).await
+        self.options
+            .issue(&config.data_dir, &config.name, terminal)
+            .await
     }
 }
 
 impl TokenOptions {
-    async fn issue(self, data_dir: &Path, terminal: Terminal) -> Result<Exit, Failure> {
+    /// Requests a token and prints or saves it. A new context is named `default_name`.
+    async fn issue(
+        self,
+        data_dir: &Path,
+        default_name: &str,
+        terminal: Terminal,
+    ) -> Result<Exit, Failure> {
         let response = admin_socket::request_token(data_dir, &self.valid_for.to_go()).await;
         let response = response.map_err(|error| socket_error(data_dir, &error))?;
         if !response.error.is_empty() {
@@ -125,14 +137,55 @@ impl TokenOptions {
             config_file: self.config_file,
             ..ConnectionFlags::default()
         };
-        let token = RedactedString::new(&response.token);
-        let name = ContextFile::set_token(&flags.path(), self.context.as_deref(), &token)?;
+        let (path, requested) = (flags.path(), self.context.as_deref());
+        let name = match response.address {
+            Some(address) => {
+                let (ca, token) = (&response.ca_pem, &response.token);
+                let issued = initial_context::build(&[address.ip()], address.port(), ca, token);
+                ContextFile::update(&path, |file| {
+                    Ok::<_, Failure>(save(file, requested, default_name, issued))
+                })?
+            }
+            None => {
+                ContextFile::set_token(&path, requested, &RedactedString::new(&response.token))?
+            }
+        };
         error::note(
             &format!("saved a new admin token in context {name}"),
             terminal,
         );
         Ok(Exit::Success)
     }
+}
+
+/// Stores the token of `issued` in the requested context, or else in one for the same control plane,
+/// preferably the current one. Adds `issued` if there is no such context. Returns the context's name.
+fn save(
+    file: &mut ContextFile,
+    requested: Option<&str>,
+    default_name: &str,
+    issued: Context,
+) -> String {
+    let is_same = |name: &&String| {
+        file.contexts.get(*name).is_some_and(|context| {
+            let mut addresses = context.address.iter().chain(&context.addresses);
+            context.ca == issued.ca || addresses.any(|url| Some(url) == issued.address.as_ref())
+        })
+    };
+    let found = file
+        .current
+        .iter()
+        .chain(file.contexts.keys())
+        .find(is_same);
+    let name = requested.map(str::to_owned).or_else(|| found.cloned());
+    let Some(name) = name else {
+        return initial_context::add(file, default_name, issued);
+    };
+    let token = issued.token.clone();
+    let context = file.contexts.entry(name.clone()).or_insert(issued);
+    (context.token, context.token_file) = (token, None);
+    file.current.get_or_insert_with(|| name.clone());
+    name
 }
 
 fn socket_error(data_dir: &Path, error: &io::Error) -> Failure {

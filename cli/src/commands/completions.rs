@@ -55,7 +55,7 @@ fn generate_script(shell: Shell, contexts: &[&'static str]) -> String {
 fn with_possible_values(command: Command, contexts: &[&'static str]) -> Command {
     let mut kinds = kind_arg::readable_plurals();
     if command.get_name() == "get" {
-        kinds.extend(["all", "hostnames"]);
+        kinds.extend(["all", "hostnames", "services"]);
     }
     command
         .mut_subcommands(|command| with_possible_values(command, contexts))

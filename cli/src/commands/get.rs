@@ -10,17 +10,19 @@ use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::{Kind as _, ResourceKey};
 
 use crate::error::{Exit, Failure};
-use crate::output::error::print_stderr;
+use crate::output::error::{print_stderr, warn};
 use crate::output::{OutputFormat, Terminal, print, print_document};
 use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
 
 use super::connect;
-use super::kind_arg::read_failure;
-use super::resource_arg::MeshArg;
+use super::kind_arg::{plural, read_failure};
+use super::resource_arg::{MeshArg, split};
 
 mod columns;
 mod hostnames;
+mod live_state;
+mod services;
 mod target;
 mod watch;
 
@@ -36,14 +38,18 @@ Examples:
   torii get all
   torii get meshgateway edge-gateway --revision 1207
   torii get zones -o json
-  torii get hostnames                         list mesh hostnames and their VIPs, in all meshes unless -m is set";
+  torii get services                          list services, their zones, and how many of their proxies are online
+  torii get hostnames                         list mesh hostnames and their VIPs, in all meshes unless -m is set
+
+`torii api-resources` lists the kinds. STATUS is the state that `torii status` shows. A Dataplane has the status no-proxy
+if its zone neither has nor expects a proxy for it, as for an application without a sidecar.";
 
 /// List or show resources
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Get {
-    /// Resource kind (e.g. meshgateways or MeshGateway), comma-separated kinds, KIND/NAME, all, or
-    /// hostnames
+    /// Resource kind (e.g. meshgateways or MeshGateway), comma-separated kinds, KIND/NAME, all,
+    /// services, or hostnames
     #[arg(value_name = "KIND")]
     kind: String,
 
@@ -96,8 +102,21 @@ enum GetFormat {
 
 impl Get {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        if hostnames::KIND_ALIASES.contains(&self.kind.as_str()) {
-            return self.show_hostnames(terminal).await;
+        let (kind, name) = split(&self.kind, self.name.as_deref())?;
+        let kind = kind.to_ascii_lowercase();
+        if hostnames::KIND_ALIASES.contains(&kind.as_str()) {
+            let mesh = self.mesh_arg.explicit().filter(|_| !self.all_meshes);
+            let (client, format) = self.prepare_derived("hostnames", mesh, terminal).await?;
+            return hostnames::show(&client, mesh, name, format).await;
+        }
+        if services::KIND_ALIASES.contains(&kind.as_str()) {
+            if self.revision.is_some() {
+                let reason = "services have no history; remove --revision";
+                return Err(Failure::Usage(reason.to_owned()));
+            }
+            let mesh = (!self.all_meshes).then_some(self.mesh_arg.mesh());
+            let (client, format) = self.prepare_derived("services", mesh, terminal).await?;
+            return services::show(&client, mesh, name, format).await;
         }
         let target = GetTarget::parse(&self.kind, self.name.as_deref())?;
         let client = connect(&self.connection, terminal)?
@@ -108,7 +127,12 @@ impl Get {
             true => Some(client.revision().await?),
             false => None,
         };
-        let found = self.fetch(&client, &target).await?;
+        let mut found = self.fetch(&client, &target).await?;
+        if self.shows_current_state()
+            && let Err(error) = live_state::add(&client, &mut found).await
+        {
+            warn(&format!("failed to read the status: {error}"), terminal);
+        }
         self.show(&target, &found)?;
         if let Some(from) = from {
             watch::watch(&client, &self, &target, &found, from).await?;
@@ -116,32 +140,37 @@ impl Get {
         Ok(Exit::Success)
     }
 
-    /// Shows hostnames, which are derived from resources and have their own endpoint.
-    async fn show_hostnames(&self, terminal: Terminal) -> Result<Exit, Failure> {
+    /// Checks the flags and the mesh for `items` that are derived from resources and have their own
+    /// endpoint. Returns the client and the output format.
+    async fn prepare_derived(
+        &self,
+        items: &str,
+        mesh: Option<&str>,
+        terminal: Terminal,
+    ) -> Result<(RestClient, OutputFormat), Failure> {
         let format = match self.output {
             GetFormat::Table | GetFormat::Wide => OutputFormat::Table,
             GetFormat::Json => OutputFormat::Json,
             GetFormat::Yaml => OutputFormat::Yaml,
             GetFormat::Name => {
-                return Err(Failure::Usage(
-                    "hostnames have no kind; remove `-o name`".to_owned(),
-                ));
+                return Err(Failure::Usage(format!(
+                    "{items} have no kind; remove `-o name`"
+                )));
             }
         };
         if self.watch {
-            return Err(Failure::Usage(
-                "hostnames cannot be watched; remove --watch".to_owned(),
-            ));
+            return Err(Failure::Usage(format!(
+                "{items} cannot be watched; remove --watch"
+            )));
         }
         let client = connect(&self.connection, terminal)?;
         let client = client.at_revision(self.revision).stale(self.stale);
-        let mesh = self.mesh_arg.explicit().filter(|_| !self.all_meshes);
         if let Some(mesh) = mesh {
             let (kind, key) = (&Mesh::DESCRIPTOR, ResourceKey::of::<Mesh>("", mesh));
             let found = client.get(kind, "", mesh).await;
             found.map_err(|error| read_failure(error, kind, &key))?;
         }
-        hostnames::show(&client, mesh, self.name.as_deref(), format).await
+        Ok((client, format))
     }
 
     /// Fetches the resources, grouped by kind.
@@ -161,7 +190,7 @@ impl Get {
         for kind in target.kinds() {
             match client.list(kind, mesh).await {
                 Ok(mut resources) => {
-                    if kind.name == Secret::DESCRIPTOR.name && self.shows_secret_zones() {
+                    if kind.name == Secret::DESCRIPTOR.name && self.shows_current_state() {
                         add_secret_zones(client, &mut resources).await;
                     }
                     found.push((kind, resources));
@@ -174,9 +203,9 @@ impl Get {
         Ok(found)
     }
 
-    /// Returns whether to show the zones of each Secret, which are known only for the current
-    /// revision.
-    fn shows_secret_zones(&self) -> bool {
+    /// Returns whether to show the status of proxies and zones, and the zones of each Secret. These
+    /// are known only for the current revision.
+    fn shows_current_state(&self) -> bool {
         matches!(self.output, GetFormat::Table | GetFormat::Wide) && self.revision.is_none()
     }
 
@@ -219,13 +248,13 @@ impl Get {
         for (kind, resources) in found {
             if resources.is_empty() {
                 if *target != GetTarget::All {
-                    print_stderr(&format!("no {} found", kind.plural));
+                    print_stderr(&format!("no {} found", plural(kind)));
                 }
                 continue;
             }
             if multiple_kinds {
                 let gap = if std::mem::take(&mut first) { "" } else { "\n" };
-                print(&format!("{gap}{}", kind.plural))?;
+                print(&format!("{gap}{}", plural(kind)))?;
             }
             print(&render_table(
                 kind,

@@ -3,7 +3,10 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use torii_client::context::{ConnectionFlags, Context, ContextFile, RedactedString};
+use torii_client::context::{ConnectionFlags, Context, ContextError, ContextFile, RedactedString};
+
+/// Default name of the context of a global control plane.
+pub(super) const GLOBAL: &str = "global";
 
 /// Saves a new control plane's admin context to `context.yaml` in its data directory, and adds it
 /// to `file` or the default context file.
@@ -24,20 +27,29 @@ pub(super) fn save(data_dir: &Path, file: Option<PathBuf>, name: &str, context: 
         ..ConnectionFlags::default()
     };
     let default_path = flags.path();
-    match ContextFile::add(&default_path, name, context) {
-        Ok(true) => {
-            tracing::info!(file = %default_path.display(), context = name, "added context to the CLI config")
+    let added = ContextFile::update(&default_path, |file| {
+        let added = add(file, name, context.clone());
+        Ok::<_, ContextError>((file.current.as_ref() == Some(&added), added))
+    });
+    match added {
+        Ok((current, context)) => {
+            tracing::info!(file = %default_path.display(), context, current, "added context to the CLI config")
         }
-        Ok(false) => tracing::warn!(
-            file = %default_path.display(),
-            context = name,
-            "the CLI config already has a different control plane with this name; use --config-file {}",
-            admin_file.display()
-        ),
         Err(error) => {
             tracing::warn!(%error, "failed to add context to the CLI config; use --config-file {}", admin_file.display())
         }
     }
+}
+
+/// Adds a context under `name` or, if another control plane has that name, a numbered variant, which
+/// it returns. The next commands are meant for the new control plane, so its context becomes current.
+/// The exception is a zone beside another control plane, usually its global.
+pub(super) fn add(file: &mut ContextFile, name: &str, context: Context) -> String {
+    let added = file.insert_renaming(name, context);
+    if name == GLOBAL || file.current.as_ref().is_none_or(|current| current == name) {
+        file.current = Some(added.clone());
+    }
+    added
 }
 
 /// Builds a context for nodes at the given addresses.
@@ -52,5 +64,31 @@ pub(super) fn build(addresses: &[IpAddr], port: u16, ca_pem: &str, token: &str) 
         ca: Some(ca_pem.to_owned()),
         token: Some(RedactedString::new(token)),
         ..Context::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_control_plane_becomes_current_and_keeps_other_contexts() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("cli.yaml");
+        for (name, host, added, current) in [
+            ("global", 1, "global", "global"),
+            ("east", 21, "east", "global"),
+            ("global", 2, "global-2", "global-2"),
+            ("east", 22, "east-2", "global-2"),
+            ("global", 3, "global-3", "global-3"),
+            ("global", 1, "global", "global"),
+        ] {
+            let context = build(&[[127, 0, 0, host].into()], 5682, "ca", "token");
+            save(dir.path(), Some(path.clone()), name, &context);
+            let file = ContextFile::load(&path).unwrap();
+            assert_eq!(file.contexts[added], context);
+            assert_eq!(file.current.as_deref(), Some(current));
+        }
+        assert_eq!(ContextFile::load(&path).unwrap().contexts.len(), 5);
     }
 }

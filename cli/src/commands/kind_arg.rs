@@ -1,29 +1,25 @@
 //! Resolves resource kinds given on the command line.
 
+use std::sync::LazyLock;
+
 use torii_resource::kind::Descriptor;
 use torii_resource::{Access, ResourceKey, Scope, registry};
 
 use crate::error::Failure;
 use torii_client::ClientError;
 
-/// Finds a kind by name (`MeshGateway`), plural (`meshgateways`) or short name.
-pub(super) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
-    let unhyphenated = || {
-        let mut kinds = registry::KINDS.iter();
-        kinds.find(|kind| {
-            kind.descriptor
-                .plural
-                .replace('-', "")
-                .eq_ignore_ascii_case(name)
-        })
-    };
-    registry::by_any_name(name)
-        .or_else(unhyphenated)
+/// Finds a kind by name (`MeshGateway`), plural (`meshgateways`) or short name. Case and hyphens are
+/// ignored.
+pub(crate) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
+    let plain = name.replace('-', "").to_ascii_lowercase();
+    let known = registry::by_any_name(name).or_else(|| registry::by_any_name(&plain));
+    known
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.access != Access::Internal)
+        .or_else(|| readable().find(|kind| plural(kind) == plain))
         .ok_or_else(|| {
             let suggestion = registry::similar_to(name)
-                .map(|kind| format!("did you mean {}? ", kind.descriptor.plural));
+                .map(|kind| format!("did you mean {}? ", plural(&kind.descriptor)));
             Failure::Usage(format!(
                 "unknown kind {name:?}; {}valid kinds: {}",
                 suggestion.unwrap_or_default(),
@@ -32,14 +28,22 @@ pub(super) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
         })
 }
 
+/// Returns the plural that the CLI shows. Some REST paths have hyphens, but these names never do,
+/// as in Kubernetes.
+pub(super) fn plural(kind: &Descriptor) -> String {
+    kind.plural.replace('-', "")
+}
+
+/// Returns all kinds that users can read.
+pub(super) fn readable() -> impl Iterator<Item = &'static Descriptor> {
+    let kinds = registry::KINDS.iter().map(|kind| &kind.descriptor);
+    kinds.filter(|kind| kind.access != Access::Internal)
+}
+
 /// Returns the plural names of all kinds that users can read.
 pub(super) fn readable_plurals() -> Vec<&'static str> {
-    registry::KINDS
-        .iter()
-        .map(|kind| &kind.descriptor)
-        .filter(|kind| kind.access != Access::Internal)
-        .map(|kind| kind.plural)
-        .collect()
+    static PLURALS: LazyLock<Vec<String>> = LazyLock::new(|| readable().map(plural).collect());
+    PLURALS.iter().map(String::as_str).collect()
 }
 
 /// Formats a resource as `MeshGateway default/edge-gateway`, omitting the mesh for global-scoped
@@ -57,7 +61,7 @@ pub(super) fn read_failure(error: ClientError, kind: &Descriptor, key: &Resource
         ClientError::Rejected(problem) if problem.status == 404 => Failure::Other(format!(
             "{} not found; run `torii get {}` to list them",
             title(kind, &key.mesh, &key.name),
-            kind.plural
+            plural(kind)
         )),
         error => error.into(),
     }
@@ -100,5 +104,18 @@ mod tests {
                 "{failure}"
             );
         }
+    }
+
+    #[test]
+    fn shown_plurals_have_no_hyphens_and_every_spelling_is_accepted() {
+        for (kind, shown) in readable().zip(readable_plurals()) {
+            assert!(!shown.contains('-'), "{shown}");
+            assert_eq!(find(shown).unwrap(), kind);
+            assert_eq!(find(kind.plural).unwrap(), kind);
+        }
+        assert_eq!(
+            find("mesh-gateway-routes").unwrap().name,
+            "MeshGatewayRoute"
+        );
     }
 }

@@ -42,7 +42,8 @@ impl ResourceArg {
         let name = name.ok_or_else(|| {
             Failure::Usage(format!(
                 "a {} name is required; run `torii get {}` to list them",
-                kind.name, kind.plural
+                kind.name,
+                kind_arg::plural(kind)
             ))
         })?;
         Ok((kind, mesh_arg.key(kind, name)))

@@ -91,7 +91,7 @@ fn render_zones(zones: &[ReportedZone], color: bool) -> String {
     render_unless_empty(&table)
 }
 
-fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
+pub(crate) fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
     match zone.connected {
         None => UNKNOWN,
         Some(false) => ("disconnected", Some(TextStyle::Bad)),

@@ -69,6 +69,35 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         .torii(&["status", "--token", token.trim()], "")
         .await
         .unwrap();
+    // `--save` recreates a lost context file, and gives each control plane its own context.
+    let lost = playground.layout().file("lost.yaml").display().to_string();
+    let zone_dir = playground.layout().data_dir("east").display().to_string();
+    for command in [
+        &["global", "admin-token", "--data-dir", &dir][..],
+        &[
+            "zone",
+            "admin-token",
+            "--data-dir",
+            &zone_dir,
+            "--name",
+            "east",
+        ],
+        &["global", "admin-token", "--data-dir", &dir],
+    ] {
+        let save = [command, &["--save", "--config-file", &lost]].concat();
+        playground.torii(&save, "").await.unwrap();
+    }
+    for context in ["global", "east"] {
+        let get = [
+            "get",
+            "meshes",
+            "--config-file",
+            &lost,
+            "--context",
+            context,
+        ];
+        playground.torii(&get, "").await.unwrap();
+    }
     let audit = playground.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("on the host of node"), "{audit}");
     let id = token::id(token.trim()).unwrap();

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
+use torii_api_types::inspect::ServiceInsight;
 use torii_api_types::proxy_config::ProxyConfig;
 use torii_api_types::resources::ResourceList;
 use torii_api_types::status::{SecretPlacement, Status};
@@ -293,6 +294,17 @@ impl RestClient {
             ..HttpRequest::get("/torii/status")
         };
         self.call(request).await
+    }
+
+    /// Lists the services of one mesh or of all meshes, with the health of their proxies.
+    ///
+    /// # Errors
+    /// Fails if the mesh does not exist or the request fails.
+    pub async fn services(&self, mesh: Option<&str>) -> Result<Vec<ServiceInsight>, ClientError> {
+        let mesh = mesh.map(|mesh| format!("/meshes/{}", encode_segment(mesh)));
+        let path = format!("{}/service-insights", mesh.unwrap_or_default());
+        let request = HttpRequest::get(self.with_read_options(path));
+        Ok(self.call::<ResourceList<_>>(request).await?.items)
     }
 
     /// Returns the zones to which the global control plane sends each Secret.

@@ -27,9 +27,9 @@ pub(super) async fn check(
         "calling a service in zone {second} from zone {first}"
     ));
     let cross_zone = CrossZoneCheck::start(playground, [first, second]).await?;
-    cross_zone.verify_cross_zone(playground).await?;
+    cross_zone.verify_cross_zone().await?;
     progress.step("calling another mesh's gateway over mTLS");
-    cross_zone.verify_cross_mesh(playground).await?;
+    cross_zone.verify_cross_mesh().await?;
 
     progress.step("adding a response header to the route");
     update_route(playground, "one").await?;
@@ -50,9 +50,11 @@ pub(super) async fn check(
         server.stop().await;
     }
     verify_all_gateways(playground, Some("two")).await?;
-    cross_zone.verify_cross_zone(playground).await?;
-    cross_zone.verify_cross_mesh(playground).await?;
-    cross_zone.stop().await;
+    cross_zone.verify_cross_zone().await?;
+    cross_zone.verify_cross_mesh().await?;
+
+    progress.step("draining the cross-zone and cross-mesh proxies");
+    cross_zone.stop().await?;
 
     let [restarted, _] = two_zones(playground)?;
     progress.step(&format!(

@@ -3,7 +3,7 @@
 //! The mesh `shop` has a gateway in the first zone and a service in the second zone only. A client
 //! in the mesh `clients` calls that gateway.
 
-use torii_local::{Playground, PlaygroundError, Server, wait_until};
+use torii_local::{HttpProbe, Playground, PlaygroundError, Server, wait_until};
 
 use super::check::DEADLINE;
 
@@ -104,12 +104,8 @@ impl CrossZoneCheck {
     }
 
     /// Verifies that a service in the remote zone responds through its zone ingress.
-    pub(super) async fn verify_cross_zone(
-        &self,
-        playground: &Playground,
-    ) -> Result<(), PlaygroundError> {
+    pub(super) async fn verify_cross_zone(&self) -> Result<(), PlaygroundError> {
         self.verify(
-            playground,
             "the service in the remote zone responds",
             &self.cross_zone_url,
         )
@@ -117,26 +113,15 @@ impl CrossZoneCheck {
     }
 
     /// Verifies that an application can reach another mesh's gateway.
-    pub(super) async fn verify_cross_mesh(
-        &self,
-        playground: &Playground,
-    ) -> Result<(), PlaygroundError> {
-        self.verify(
-            playground,
-            "the cross-mesh gateway responds",
-            &self.cross_mesh_url,
-        )
-        .await
+    pub(super) async fn verify_cross_mesh(&self) -> Result<(), PlaygroundError> {
+        self.verify("the cross-mesh gateway responds", &self.cross_mesh_url)
+            .await
     }
 
-    async fn verify(
-        &self,
-        playground: &Playground,
-        description: &str,
-        url: &str,
-    ) -> Result<(), PlaygroundError> {
+    async fn verify(&self, description: &str, url: &str) -> Result<(), PlaygroundError> {
         wait_until(description, DEADLINE, || async {
-            let response = playground.probe().get(url, Some("shop.mesh")).await?;
+            // A pooled connection to the TCP outbound would delay the proxy's shutdown.
+            let response = HttpProbe::new().get(url, Some("shop.mesh")).await?;
             let ok = response.status.is_success() && response.body == self.remote_zone;
             ok.then_some(())
                 .ok_or_else(|| format!("{} {:?}", response.status, response.body))
@@ -144,10 +129,16 @@ impl CrossZoneCheck {
         .await
     }
 
-    /// Stops the proxies gracefully.
-    pub(super) async fn stop(self) {
+    /// Stops the proxies gracefully, and verifies that none of them interrupted a connection.
+    pub(super) async fn stop(self) -> Result<(), PlaygroundError> {
         for proxy in self.proxies.iter().rev() {
             proxy.stop().await;
+            let log = std::fs::read_to_string(proxy.log()).unwrap_or_default();
+            if log.contains("--drain-time elapsed") {
+                let reason = format!("proxy {} did not drain in time", proxy.name());
+                return Err(PlaygroundError::Unexpected(reason));
+            }
         }
+        Ok(())
     }
 }

@@ -1,4 +1,6 @@
-//! Table columns for each kind. The default columns fit in 80 characters; `-o wide` adds the rest.
+//! Table columns for each kind. `-o wide` adds the less important ones.
+
+use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -6,6 +8,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use torii_auth::Validity;
 use torii_resource::kind::Descriptor;
+use torii_resource::meta::label;
 use torii_resource::{Access, Scope};
 
 use crate::output::age::{remaining, since};
@@ -13,6 +16,9 @@ use crate::output::table::TextTable;
 
 /// Synthetic field with the zones that receive a Secret. Added only for table output.
 pub(super) const ZONES: &str = "torii.io/in-zones";
+
+/// Synthetic field with the current state of a proxy or zone. Added only for table output.
+pub(super) const LIVE: &str = "torii.io/live";
 
 /// A kind-specific column.
 struct Column {
@@ -38,17 +44,64 @@ const fn wide_column(header: &'static str, value: fn(&Value) -> String) -> Colum
     }
 }
 
+const ZONE: Column = column("ZONE", zone_of);
+const STATUS: Column = column("STATUS", |resource| text(&resource[LIVE]["state"]));
+
+fn version(resource: &Value) -> String {
+    text(&resource[LIVE]["version"])
+}
+
 /// Returns the columns of a kind that appear between its name and its age.
 fn columns(kind: &str) -> &'static [Column] {
     match kind {
         "Dataplane" => {
             &const {
                 [
+                    ZONE,
+                    column("TYPE", dataplane_type),
+                    STATUS,
                     column("SERVICE", services),
                     column("ADDRESS", |dataplane| {
                         text(&dataplane["networking"]["address"])
                     }),
+                    wide_column("ENVOY", version),
                     wide_column("TAGS", |dataplane| all_tags(dataplane).join(" ")),
+                ]
+            }
+        }
+        "Zone" => {
+            &const {
+                [
+                    STATUS,
+                    column("VERSION", version),
+                    column("SERVICES", |zone| text(&zone[LIVE]["services"])),
+                    column("INGRESS", |zone| {
+                        abbreviate(items(&zone[LIVE]["ingresses"]).map(text).collect())
+                    }),
+                    wide_column("KIND", |zone| text(&zone[LIVE]["kind"])),
+                    wide_column("NODE", |zone| text(&zone[LIVE]["node"])),
+                ]
+            }
+        }
+        "ZoneIngress" => {
+            &const {
+                [
+                    ZONE,
+                    STATUS,
+                    column("ADVERTISED", advertised_address),
+                    column("SERVICES", available_services),
+                    column("ENVOY", version),
+                    wide_column("ADDRESS", listen_address),
+                ]
+            }
+        }
+        "ZoneEgress" => {
+            &const {
+                [
+                    ZONE,
+                    STATUS,
+                    column("ADDRESS", listen_address),
+                    column("ENVOY", version),
                 ]
             }
         }
@@ -157,6 +210,55 @@ fn abbreviate(mut texts: Vec<String>) -> String {
     }
 }
 
+/// Returns the zone that owns a proxy.
+pub(super) fn zone_of(proxy: &Value) -> String {
+    text(proxy["labels"].get(label::ZONE).unwrap_or(&proxy["zone"]))
+}
+
+fn dataplane_type(dataplane: &Value) -> String {
+    let name = match &dataplane["networking"]["gateway"] {
+        Value::Null => "sidecar",
+        gateway if gateway["type"] == "BUILTIN" => "builtin-gateway",
+        _ => "delegated-gateway",
+    };
+    name.to_owned()
+}
+
+/// Returns the `HOST:PORT` that other zones connect to, or an empty string if there is none.
+pub(super) fn advertised_address(ingress: &Value) -> String {
+    let networking = &ingress["networking"];
+    host_port(
+        &networking["advertisedAddress"],
+        &networking["advertisedPort"],
+    )
+}
+
+fn listen_address(proxy: &Value) -> String {
+    host_port(
+        &proxy["networking"]["address"],
+        &proxy["networking"]["port"],
+    )
+}
+
+fn host_port(host: &Value, port: &Value) -> String {
+    match (host.as_str(), port.as_u64()) {
+        (Some(host), Some(port)) if host.contains(':') => format!("[{host}]:{port}"),
+        (Some(host), Some(port)) => format!("{host}:{port}"),
+        _ => String::new(),
+    }
+}
+
+/// Counts the services of an ingress, which lists each service once per tag set.
+fn available_services(ingress: &Value) -> String {
+    let services = items(&ingress["availableServices"]).map(|service| {
+        (
+            text(&service["mesh"]),
+            text(&service["tags"]["kuma.io/service"]),
+        )
+    });
+    services.collect::<BTreeSet<_>>().len().to_string()
+}
+
 /// Formats listeners as `https://foo.example.com:8443`.
 fn listeners(gateway: &Value) -> String {
     let listener = |listener: &Value| {
@@ -234,8 +336,21 @@ mod tests {
             render("Retry", retry, true),
             "MESH     NAME  AGE\ndefault  r     60m\n"
         );
-        let zone = json!({"type": "Zone", "name": "east", "creationTime": "2026-03-01T11:59:30Z"});
-        assert_eq!(render("Zone", zone, false), "NAME  AGE\neast  30s\n");
+    }
+
+    #[test]
+    fn ingresses_show_advertised_address_and_distinct_services() {
+        let service = |mesh, version| json!({"mesh": mesh, "tags": {"kuma.io/service": "web", "version": version}});
+        let ingress = json!({
+            "name": "in", "zone": "west", LIVE: {"state": "pending", "version": "1.40.2"},
+            "networking": {"advertisedAddress": "fd00::1", "advertisedPort": 10001},
+            "availableServices": [service("a", "1"), service("a", "2"), service("b", "1")],
+        });
+        assert_eq!(
+            render("ZoneIngress", ingress, false),
+            "NAME  ZONE  STATUS   ADVERTISED       SERVICES  ENVOY   AGE\n\
+             in    west  pending  [fd00::1]:10001  2         1.40.2  -\n"
+        );
     }
 
     #[test]
@@ -293,7 +408,8 @@ mod tests {
         });
         assert_eq!(
             render("Dataplane", dataplane.clone(), false),
-            "MESH     NAME  SERVICE  ADDRESS   AGE\ndefault  app   app      10.0.0.1  -\n"
+            "MESH     NAME  ZONE  TYPE     STATUS  SERVICE  ADDRESS   AGE\n\
+             default  app   -     sidecar  -       app      10.0.0.1  -\n"
         );
         assert!(render("Dataplane", dataplane, true).contains("a=b kuma.io/service=app"));
     }

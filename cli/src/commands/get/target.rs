@@ -1,7 +1,6 @@
 //! Parses the arguments of `torii get`: `KIND`, `KIND,KIND`, `KIND NAME`, `KIND/NAME` or `all`.
 
 use torii_resource::kind::Descriptor;
-use torii_resource::{Access, registry};
 
 use crate::commands::kind_arg;
 use crate::commands::resource_arg::split;
@@ -48,17 +47,15 @@ impl GetTarget {
         match self {
             Self::One(kind, _) => vec![kind],
             Self::Kinds(kinds) => kinds.clone(),
-            Self::All => registry::KINDS
-                .iter()
-                .map(|kind| &kind.descriptor)
-                .filter(|kind| kind.access != Access::Internal)
-                .collect(),
+            Self::All => kind_arg::readable().collect(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use torii_resource::Access;
+
     use super::*;
 
     fn parse(kinds: &str, name: Option<&str>) -> Result<String, u8> {

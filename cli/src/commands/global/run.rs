@@ -43,7 +43,12 @@ impl Run {
         let on_first_start = |admin: &GlobalAdminCredentials| {
             let context =
                 initial_context::build(&admin.addresses, port, &admin.ca_pem, &admin.token);
-            initial_context::save(&data_dir, self.server.context_file, "global", &context);
+            initial_context::save(
+                &data_dir,
+                self.server.context_file,
+                initial_context::GLOBAL,
+                &context,
+            );
         };
         torii_global::run(config, shutdown.clone(), on_first_start)
             .await

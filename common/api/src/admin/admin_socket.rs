@@ -6,6 +6,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -44,12 +45,25 @@ const MAX_REQUEST_BYTES: u64 = 64;
 pub struct AdminTokenResponse {
     /// The admin token.
     pub token: String,
+    /// Address of the REST API. Older control planes do not send it.
+    pub address: Option<SocketAddr>,
+    /// PEM certificates that verify the REST API.
+    pub ca_pem: String,
     /// A warning that did not prevent issuing the token.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub warning: String,
     /// Why no token was issued.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub error: String,
+}
+
+/// How clients reach the control plane's REST API, so that they can recreate a lost context.
+#[derive(Clone, Debug)]
+pub struct RestEndpoint {
+    /// Advertised address and port.
+    pub address: SocketAddr,
+    /// File with the CA certificates. It is read for each request, because a rotation changes it.
+    pub ca_file: PathBuf,
 }
 
 impl std::fmt::Debug for AdminTokenResponse {
@@ -95,7 +109,13 @@ pub async fn request_token(dir: &Path, valid_for: &str) -> io::Result<AdminToken
 ///
 /// # Errors
 /// Fails if the socket cannot be created.
-pub async fn serve(dir: PathBuf, name: String, store: Store, keys: TokenKeys) -> io::Result<()> {
+pub async fn serve(
+    dir: PathBuf,
+    name: String,
+    endpoint: RestEndpoint,
+    store: Store,
+    keys: TokenKeys,
+) -> io::Result<()> {
     let (path, _handle) = socket_path(&dir)?;
     // An existing socket is stale, because the store's lock allows only one process.
     match fs::remove_file(&path) {
@@ -122,7 +142,7 @@ pub async fn serve(dir: PathBuf, name: String, store: Store, keys: TokenKeys) ->
         let actor = format!("uid {uid} on the host of {name}");
         if timeout(
             REQUEST_TIMEOUT,
-            handle_client(stream, &actor, &store, &keys),
+            handle_client(stream, &actor, &endpoint, &store, &keys),
         )
         .await
         .is_err()
@@ -132,7 +152,13 @@ pub async fn serve(dir: PathBuf, name: String, store: Store, keys: TokenKeys) ->
     }
 }
 
-async fn handle_client(stream: UnixStream, actor: &str, store: &Store, keys: &TokenKeys) {
+async fn handle_client(
+    stream: UnixStream,
+    actor: &str,
+    endpoint: &RestEndpoint,
+    store: &Store,
+    keys: &TokenKeys,
+) {
     let mut stream = BufReader::new(stream);
     let mut request = String::new();
     if (&mut stream)
@@ -144,10 +170,14 @@ async fn handle_client(stream: UnixStream, actor: &str, store: &Store, keys: &To
         return;
     }
     let response = issue_token(request.trim(), actor, store, keys).await;
-    let response = response.unwrap_or_else(|error| AdminTokenResponse {
+    let mut response = response.unwrap_or_else(|error| AdminTokenResponse {
         error,
         ..AdminTokenResponse::default()
     });
+    // The token is useful even without these.
+    if let Ok(ca_pem) = fs::read_to_string(&endpoint.ca_file) {
+        (response.address, response.ca_pem) = (Some(endpoint.address), ca_pem);
+    }
     // Serializing strings cannot fail. Write errors are ignored because the client may have
     // disconnected.
     let line = serde_json::to_vec(&response).unwrap_or_default();
@@ -192,7 +222,7 @@ async fn issue_token(
     Ok(AdminTokenResponse {
         token,
         warning: warning.unwrap_or_default(),
-        error: String::new(),
+        ..AdminTokenResponse::default()
     })
 }
 

@@ -10,6 +10,13 @@ use torii_store::{Proposal, Store, StoreConfig};
 
 use crate::fixture::{Fixture, request};
 
+fn endpoint(dir: &std::path::Path) -> admin_socket::RestEndpoint {
+    admin_socket::RestEndpoint {
+        address: ([127, 0, 0, 1], 5682).into(),
+        ca_file: dir.join("ca.crt"),
+    }
+}
+
 #[tokio::test]
 async fn socket_issues_admin_token_even_without_signing_keys() {
     let fixture = Fixture::global().await;
@@ -22,7 +29,13 @@ async fn socket_issues_admin_token_even_without_signing_keys() {
         "no server is running yet"
     );
     let (store, keys) = (fixture.api.store.clone(), fixture.api.keys.clone());
-    let server = admin_socket::serve(data.clone(), "node a".to_owned(), store, keys);
+    let server = admin_socket::serve(
+        data.clone(),
+        "node a".to_owned(),
+        endpoint(&data),
+        store,
+        keys,
+    );
     let server = tokio::spawn(server);
     let request_token = async || {
         for _ in 0..600 {
@@ -72,6 +85,7 @@ async fn request_before_bootstrap_does_not_create_key() {
     let server = admin_socket::serve(
         data.clone(),
         "node a".to_owned(),
+        endpoint(&data),
         store.clone(),
         keys.clone(),
     );

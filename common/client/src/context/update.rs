@@ -31,6 +31,19 @@ impl ContextFile {
         })
     }
 
+    /// Adds a context and returns its name: `name`, or else `name-2`, `name-3` and so on. It replaces
+    /// only a context with the same addresses, because another one's token may still be needed.
+    pub fn insert_renaming(&mut self, name: &str, context: Context) -> String {
+        let (mut unique, mut number) = (name.to_owned(), 1);
+        let is_other = |old: &Context| !old.has_same_addresses(&context);
+        while self.contexts.get(&unique).is_some_and(is_other) {
+            number += 1;
+            unique = format!("{name}-{number}");
+        }
+        self.contexts.insert(unique.clone(), context);
+        unique
+    }
+
     /// Replaces the token of the named or current context and returns the context's name.
     ///
     /// # Errors
