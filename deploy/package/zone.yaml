@@ -6,6 +6,6 @@ name: east
 address: 127.0.0.1
 
 # Connection to the global control plane. Issue the token with `torii generate zone-token --zone east`.
-# global-address: grpcs://10.0.0.11:5685
+# global-address: [grpcs://10.0.0.11:5685]
 # global-ca-file: /etc/torii/global-ca.crt
 # token-file: /etc/torii/zone.token

@@ -1,7 +1,8 @@
-//! Runs the commands in the README, the tutorials, the how-to guides and `--help`.
+//! Runs the commands in the README, the tutorials, the installation and how-to guides, and `--help`.
 
 mod guides;
 mod help;
+mod install;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,0 +1,102 @@
+#!/bin/sh
+# Simulates Linux hosts on one network, each with the Torii package installed. Run it as root in private network, mount
+# and PID namespaces.
+#
+# Usage: hosts.sh create TORII ENVOY NAME=ADDRESS...
+#        hosts.sh ssh NAME|ADDRESS COMMAND
+#
+# Each host has its own network namespace, home directory, /etc, /var/lib and /tmp. On a host, this script also stands in
+# for sudo, ssh, scp and systemctl. The login user is root. Services run as their unit's user, without its sandbox.
+set -eu
+root=/run/hosts
+
+# Prints the path of Envoy's executable. `make envoy` installs a script that other users may be unable to run.
+envoy_executable() {
+    "$1" --config-yaml '{}' --concurrency 1 --disable-hot-restart > "$root/envoy.log" 2>&1 &
+    until grep -q 'starting main dispatch loop' "$root/envoy.log"; do
+        kill -0 $!
+        sleep 0.1
+    done
+    readlink "/proc/$!/exe"
+    kill -KILL $!
+}
+
+create() {
+    repository=$(dirname "$0")/../../../..
+    mount -t tmpfs -o mode=0755 tmpfs /run
+    mkdir -p "$root/bin"
+    touch "$root/bin/torii" "$root/bin/envoy"
+    mount --bind "$1" "$root/bin/torii"
+    mount --bind "$(envoy_executable "$2")" "$root/bin/envoy"
+    shift 2
+    for program in sudo ssh scp systemctl; do cp "$0" "$root/bin/$program"; done
+    cp -r "$repository/deploy/systemd" "$repository/deploy/package" "$root"
+    ip link add hub up type bridge
+    for host in "$@"; do
+        name=${host%=*} address=${host#*=}
+        mkdir -p "$root/$name/home" "$root/$name/lib" "$root/$name/logs"
+        mkdir -m 1777 "$root/$name/tmp"
+        cp -a /etc "$root/$name/etc"
+        ln -s "$name" "$root/$address"
+        ip netns add "$name"
+        ip link add "$name" up master hub type veth peer name eth0 netns "$name"
+        ssh "$name" "ip link set lo up && ip link set eth0 up && ip address add $address/8 dev eth0 &&
+            rm -rf /etc/torii && install -D -m 0644 -t /etc/torii $root/package/*.yaml && sh $root/package/postinst configure"
+    done
+}
+
+ssh() {
+    host=$(realpath -e "$root/$1")
+    shift
+    # shellcheck disable=SC2016 # the inner shell expands these
+    nsenter --net="/run/netns/${host##*/}" unshare --mount \
+        env -i HOME="$host/home" PATH="$root/bin:$PATH" sh -ec '
+            mount --bind "$0/etc" /etc
+            mount --bind "$0/lib" /var/lib
+            mount --bind "$0/tmp" /tmp
+            cd
+            exec sh -ec "$1"' "$host" "$*"
+}
+
+# Supports only copies to a path in the remote home directory.
+scp() {
+    for argument in "$@"; do
+        shift
+        case $argument in
+        *:*) set -- "$@" "$(realpath -e "$root/${argument%:*}")/home/${argument#*:}" ;;
+        *) set -- "$@" "$argument" ;;
+        esac
+    done
+    cp "$@"
+}
+
+sudo() {
+    if [ "$1 ${2:-}" = '-H -u' ]; then
+        user=$3
+        shift 3
+        HOME=$(getent passwd "$user" | cut -d: -f6)
+        exec setpriv --reuid "$user" --regid "$user" --clear-groups "$@"
+    fi
+    exec "$@"
+}
+
+# Supports only `enable --now UNIT`. A service that exits is not restarted.
+systemctl() {
+    [ "$1 $2" = 'enable --now' ]
+    instance=${3#*@} log=$HOME/../logs/$3.log
+    unit=$root/systemd/$(echo "$3" | sed 's/@.*/@/').service
+    setting() { sed -n "s/%i/$instance/; s/^$1=//p" "$unit"; }
+    user=$(setting User)
+    install -d -o "$user" -g "$user" -m "$(setting StateDirectoryMode)" "/var/lib/$(setting StateDirectory)"
+    variables=$(setting Environment; setting EnvironmentFile | xargs -r cat)
+    umask "$(setting UMask)"
+    cd /
+    # shellcheck disable=SC2046,SC2086 # the settings must be split into arguments
+    setpriv --reuid "$user" --regid "$user" --clear-groups \
+        env -i PATH="$root/bin" $variables $(setting ExecStart) < /dev/null > "$log" 2>&1 &
+}
+
+case ${0##*/} in
+hosts.sh) "$@" ;;
+*) "${0##*/}" "$@" ;;
+esac
