@@ -21,7 +21,7 @@ Work with a control plane:
   torii get meshgateways                     list stored resources
   torii status                               show each proxy's revision and any problems
   torii audit                                show who changed what; `torii undo REVISION` reverts a change
-  torii inspect proxy default/edge-gateway-1 show the Envoy configuration generated for a proxy
+  torii inspect proxy default/gateway-1      show the Envoy configuration generated for a proxy
   torii explain https://foo.example.com/api  show which route matches a request, and why
 
 Work offline:
@@ -264,5 +264,42 @@ mod tests {
             }
         }
         check(&Torii::command());
+    }
+
+    /// Returns the words of an example, up to its description or a shell operator.
+    fn example_words(line: &str) -> Vec<&str> {
+        let command = line.split("  ").next().unwrap();
+        let parts = command.split('\'').enumerate();
+        let words = parts.flat_map(|(index, part)| match index % 2 {
+            0 => part.split_whitespace().collect(),
+            _ => vec![part],
+        });
+        words
+            .take_while(|word| ![">", "|", "&", "&&"].contains(word))
+            .collect()
+    }
+
+    #[test]
+    fn every_example_in_help_is_valid_command_line() {
+        let mut commands = vec![Torii::command()];
+        let mut invalid = Vec::new();
+        while let Some(command) = commands.pop() {
+            commands.extend(command.get_subcommands().cloned());
+            let help = command
+                .get_after_help()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            let lines: Vec<_> = help.lines().map(str::trim).collect();
+            let text = lines.join("\n").replace("\\\n", "");
+            let examples = text.lines().filter(|line| line.starts_with("torii "));
+            // An ellipsis stands for omitted arguments.
+            for line in examples.filter(|line| !line.contains('…')) {
+                let words = example_words(line).into_iter().map(Into::into);
+                if let Err(error) = Torii::parse_args(normalize(words)) {
+                    invalid.push(format!("{line}: {error}"));
+                }
+            }
+        }
+        assert!(invalid.is_empty(), "{invalid:#?}");
     }
 }
