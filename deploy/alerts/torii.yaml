@@ -10,11 +10,11 @@ groups:
         annotations:
           summary: '{{ $value }} expected proxies in zone {{ $labels.zone }} are disconnected'
       - alert: ToriiOutage
-        expr: sum by (zone, kind) (torii_zone_problems{severity="outage"}) > 0
+        expr: max by (role, zone, category) (torii_problems{severity="error"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: 'Problems with {{ $labels.kind }} resources in zone {{ $labels.zone }} are causing requests to fail'
+          summary: 'A {{ $labels.role }} control plane reports {{ $value }} errors of the category {{ $labels.category }}'
       - alert: ToriiConfigRejected
         expr: sum by (zone) (torii_zone_proxies{state="rejected"}) > 0
         for: 5m

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torii_api::admin::expiry;
+use torii_api::admin::{expiry, problems};
 use torii_auth::tls::CertificateInfo;
 use torii_telemetry::metrics::{Description, Type};
 
@@ -13,6 +13,7 @@ const UNAUTHENTICATED_ZONES: &str = "torii_global_unauthenticated_zones";
 /// Descriptions of all metrics of this crate.
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
+    Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
         SYNC_DURATION,
         Type::Histogram,

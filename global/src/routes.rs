@@ -17,16 +17,18 @@ use tokio::time::timeout;
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
+use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
 use torii_api_types::status::{PropagationStatus, SecretPlacement, Status};
 use torii_auth::rbac::Action;
 use torii_reconcile::ReconcileStatus;
-use torii_resource::kinds::Zone;
+use torii_resource::kinds::{Zone, ZoneIngress};
+use torii_resource::meta::label;
 use torii_resource::{Access, Mode, ResourceKey};
 use torii_runtime::{blocking_pool, clock};
-use torii_store::{Error as StoreError, Store, UnreachableVoter};
+use torii_store::{Error as StoreError, Store, UnreachableVoter, View};
 use utoipa_axum::routes;
 
 use crate::ca_rotation;
@@ -281,7 +283,20 @@ impl GlobalRouteState {
     }
 
     async fn status(&self, caller_token: Option<ExpiringCredential>) -> Status {
-        let node_problems = self.node_problems().await;
+        self.evaluate(caller_token, self.node_problems().await)
+    }
+
+    /// Updates the problem gauges. They omit what only the leader knows, so that a scrape never
+    /// waits for another node.
+    pub(crate) fn record_metrics(&self) {
+        problems::record_metrics(&self.evaluate(None, Vec::new()));
+    }
+
+    fn evaluate(
+        &self,
+        caller_token: Option<ExpiringCredential>,
+        node_problems: Vec<document::ReportedProblem>,
+    ) -> Status {
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
         warnings.extend(ca_state::rotation_warning(&view));
@@ -301,7 +316,16 @@ impl GlobalRouteState {
                 },
             })
             .collect();
-        let zones = self.zones();
+        let mut zones = self.zones();
+        for problem in zones.iter_mut().flat_map(|zone| &mut zone.problems) {
+            name_remote_ingress(problem, &view);
+        }
+        // A resource that a zone has yet to store is not late.
+        let stored_everywhere = zones.iter().map(|zone| (zone.epoch, zone.revision)).min();
+        let declared = problems::gateway_resources(&view).filter(|resource| {
+            let written = (view.epoch(), resource.modified.revision.0);
+            stored_everywhere.is_none_or(|stored| written <= stored)
+        });
         let (expirations, mut problems) = expiry::report(
             &self.expiring_credentials(caller_token, &zones),
             clock::now(),
@@ -328,6 +352,21 @@ impl GlobalRouteState {
             problems,
             expirations,
         }
+        .evaluate(declared)
+    }
+}
+
+/// Replaces the synced name of another zone's ingress, which has a hash suffix, with the name that
+/// the operator gave it, and adds its zone.
+fn name_remote_ingress(problem: &mut document::ReportedProblem, view: &View) {
+    let name = problem.resource.strip_prefix("ZoneIngress ");
+    if let Some(ingress) = name.and_then(|name| view.get(&ResourceKey::of::<ZoneIngress>("", name)))
+        && let (Some(name), Some(zone)) = (
+            ingress.label(label::DISPLAY_NAME),
+            ingress.label(label::ZONE),
+        )
+    {
+        problem.resource = format!("ZoneIngress {name} of zone {zone}");
     }
 }
 
@@ -338,7 +377,8 @@ fn to_node_problems(
     unreachable: &[UnreachableVoter],
 ) -> Vec<document::ReportedProblem> {
     let problem = |resource: String, reason: String| document::ReportedProblem {
-        severity: document::Severity::Degraded,
+        severity: document::Severity::Error,
+        category: document::ProblemCategory::ControlPlane,
         resource,
         reason,
         ..document::ReportedProblem::default()

@@ -254,7 +254,10 @@ pub async fn run(
         kds: zones::router(&zones),
         http: router_with(api.clone().without_tls(), global_routes()),
         api: ca_rotation::with_digest_header(router_with(api, global_routes()), &trust),
-        diagnostics: diagnostics::router(readiness, telemetry),
+        diagnostics: diagnostics::router(readiness, {
+            let state = Arc::clone(&route_state);
+            telemetry.with_collector(move || state.record_metrics())
+        }),
     };
     let peer_port = ports.serve(&tasks, &trust.trust_store, &certificate, routers)?;
 

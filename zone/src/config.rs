@@ -125,6 +125,10 @@ pub struct ZoneFlags {
         default_missing_value = "true"
     )]
     pub name_only_dataplane_tokens: Option<bool>,
+    /// How often Envoy reports its request counters, from which status learns that a backend fails.
+    /// Each additional proxy adds 0.5% [default: 10s]
+    #[arg(long, env = "TORII_ZONE_LOAD_REPORT_INTERVAL", value_name = "DURATION")]
+    pub load_report_interval: Option<DurationArg>,
     /// Give gateways one route configuration per host (SRDS), so that a route change sends only
     /// that host's routes. Useful with thousands of routes [default: false]
     #[arg(
@@ -187,6 +191,8 @@ pub struct ZoneConfig {
     pub deregistration_delay: Duration,
     /// Whether a proxy may self-register with a token that names no service.
     pub name_only_dataplane_tokens: bool,
+    /// Interval of Envoy's load reports when one proxy is connected.
+    pub load_report_interval: Duration,
     /// Whether gateways use scoped routes (one route configuration per host).
     pub scoped_routes: bool,
     /// CIDRs from which VIPs are allocated.
@@ -248,6 +254,9 @@ pub enum ZoneConfigError {
     /// A VIP CIDR is invalid.
     #[error("invalid --vip-cidr: {0}")]
     InvalidVipCidr(#[from] VipCidrError),
+    /// Envoy reports in whole seconds.
+    #[error("invalid --load-report-interval: must be at least 1s")]
+    ShortLoadReportInterval,
     /// There is no default data directory.
     #[error("cannot determine the home directory: set --data-dir DIR")]
     NoHomeDir,
@@ -318,6 +327,13 @@ impl ZoneFlags {
                 .name_only_dataplane_tokens
                 .or(file.name_only_dataplane_tokens)
                 .unwrap_or(false),
+            load_report_interval: Some(seconds(
+                self.load_report_interval,
+                file.load_report_interval,
+                10,
+            ))
+            .filter(|interval| *interval >= Duration::from_secs(1))
+            .ok_or(ZoneConfigError::ShortLoadReportInterval)?,
             scoped_routes: self.scoped_routes.or(file.scoped_routes).unwrap_or(false),
             vip_cidrs,
             kubernetes: self.kubernetes.and_then(|address| address.parse().ok()),

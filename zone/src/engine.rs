@@ -27,6 +27,7 @@ use torii_mesh::{AffectedProxies, Index, ProxyId};
 use torii_render::{PerProxyInput, XdsInterner};
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Kind as _, Resource, Revision};
+use torii_runtime::clock;
 use torii_store::{Batch, Store, StoreEvent, View};
 
 use crate::cross_zone::ingress::AdvertisedServices;
@@ -188,6 +189,8 @@ impl Engine {
         for id in removed.filter_map(|change| ProxyId::from_key(&change.key)) {
             self.disconnect_if_deleted(&id);
         }
+        let keys = batch.changes.iter().map(|change| &change.key);
+        self.endpoint_health.record_changes(keys, clock::now());
         let changes = batch
             .changes
             .iter()

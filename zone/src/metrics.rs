@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use torii_api::admin::expiry;
+use torii_api::admin::{expiry, problems};
 use torii_api_types::status::ProxyState;
-use torii_proto::torii::status::v1::{Problem, Severity};
-use torii_resource::registry;
 use torii_telemetry::metrics::{Description, Type};
 
 use crate::pki::certificates;
@@ -14,7 +12,6 @@ use crate::pki::certificates;
 const PERSIST_DURATION: &str = "torii_zone_persist_duration_seconds";
 const RENDER_DURATION: &str = "torii_zone_render_duration_seconds";
 const RENDERS: &str = "torii_zone_renders_total";
-const PROBLEMS: &str = "torii_zone_problems";
 const UNHEALTHY_ENDPOINTS: &str = "torii_zone_unhealthy_endpoints";
 const PROXIES: &str = "torii_zone_proxies";
 const CONNECTED: &str = "torii_zone_global_connected";
@@ -24,6 +21,7 @@ const REVISION: &str = "torii_zone_global_revision";
 /// Descriptions of this module's metrics.
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
+    Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
         PERSIST_DURATION,
         Type::Histogram,
@@ -38,11 +36,6 @@ const DESCRIPTIONS: &[Description] = &[
         RENDERS,
         Type::Counter,
         "Renders of the shared configuration of a gateway group.",
-    ),
-    Description::new(
-        PROBLEMS,
-        Type::Gauge,
-        "Resource problems by kind and severity (outage, degraded, notice). See `torii status` for details.",
     ),
     Description::new(
         UNHEALTHY_ENDPOINTS,
@@ -93,27 +86,6 @@ pub(crate) fn record_render(elapsed: Duration) {
 /// Counts rendered gateway groups.
 pub(crate) fn count_renders(groups: usize) {
     metrics::counter!(RENDERS).increment(groups as u64);
-}
-
-/// Sets the problem gauges by resource kind and severity.
-pub(crate) fn set_problems(problems: &[Problem]) {
-    let mut counts: BTreeMap<(&str, Severity), usize> = BTreeMap::new();
-    for problem in problems {
-        let key = (problem.kind.as_str(), problem.severity());
-        *counts.entry(key).or_default() += 1;
-    }
-    let severities = [
-        (Severity::Outage, "outage"),
-        (Severity::Degraded, "degraded"),
-        (Severity::Notice, "notice"),
-    ];
-    for kind in registry::KINDS {
-        let name = kind.descriptor.name;
-        for (severity, label) in severities {
-            let count = counts.get(&(name, severity)).copied().unwrap_or_default();
-            metrics::gauge!(PROBLEMS, "kind" => name, "severity" => label).set(count as f64);
-        }
-    }
 }
 
 /// Sets the number of unhealthy endpoints.

@@ -168,7 +168,10 @@ pub async fn run(
         dataplane: components.dataplane_router(identity, &shutdown),
         http: router_with(plain, zone_routes()),
         api: router_with(api, zone_routes()),
-        diagnostics: diagnostics::router(readiness, telemetry),
+        diagnostics: diagnostics::router(readiness, {
+            let state = Arc::clone(&route_state);
+            telemetry.with_collector(move || state.record_metrics())
+        }),
     };
     ports.serve(&tasks, &tls, routers);
 
@@ -206,7 +209,7 @@ impl Components {
     ) -> Self {
         let snapshots = SnapshotCache::default();
         let certificates = ProxyCertificates::new(clock::now);
-        let endpoint_health = EndpointHealthTracker::default();
+        let endpoint_health = EndpointHealthTracker::new(config.load_report_interval);
         let (engine, handle) = Engine::new(
             &config.name,
             store.clone(),
@@ -245,8 +248,12 @@ impl Components {
         tasks.spawn_loop("reconciler zone-ingress", ingresses);
         let vips = run_vips(store.clone(), reconcile_status.clone());
         tasks.spawn_loop("reconciler vips", vips);
-        let inventory =
-            ProxyInventory::new(handle.status(), snapshots.clone(), status_table.clone());
+        let inventory = ProxyInventory::new(
+            store.clone(),
+            handle.status(),
+            snapshots.clone(),
+            status_table.clone(),
+        );
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
         let server_info = Arc::new(ServerInfo::for_current_process(&config.name));
         let queries = ProxyQueryHandler {

@@ -63,7 +63,7 @@ impl TestZone {
             .await
             .unwrap();
         let snapshots = SnapshotCache::default();
-        let endpoint_health = EndpointHealthTracker::default();
+        let endpoint_health = EndpointHealthTracker::new(Duration::from_secs(10));
         let (engine, handle) = Engine::new(
             "east",
             store.clone(),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use torii_api_types::status::PropagationStatus;
+use torii_api_types::status::{PropagationStatus, ResourceScope};
 use torii_resource::format::ParseMode;
 
 use crate::error::{Exit, Failure};
@@ -12,13 +12,13 @@ use torii_client::context::ConnectionFlags;
 use torii_resource::duration::DurationArg;
 
 use super::manifests::{ManifestArgs, Manifests};
-use super::wait::{Baseline, EXIT_CODES, WaitGoal};
+use super::wait::{Baseline, EXIT_CODES, WaitTarget};
 use super::{connect, diff, wait};
 
 const EXAMPLES: &str = "\
 Examples:
   torii apply -f gateway.yaml                 create or update the resources in a file
-  torii apply -f gateway.yaml --wait          also wait until every gateway in every connected zone serves them
+  torii apply -f gateway.yaml --wait          also wait until they are in effect in every connected zone
   torii apply -f gateway.yaml --dry-run       preview the result; `torii diff` shows the changed lines
   torii apply -f gateways/ -f routes.yaml --wait=2m
   kustomize build . | torii apply -f -
@@ -81,7 +81,11 @@ impl Apply {
         }
         let waited = match self.wait {
             Some(timeout) => {
-                Some(wait::wait(&client, applied.revision, baseline, timeout, terminal).await)
+                let documents = manifests.documents().iter();
+                let scopes =
+                    documents.map(|document| ResourceScope::from_parsed(&document.resource));
+                let target = WaitTarget::new(baseline, scopes, &applied.outcomes);
+                Some(wait::wait(&client, applied.revision, &target, timeout, terminal).await)
             }
             None => None,
         };
@@ -95,9 +99,7 @@ impl Apply {
             };
             print_document(&document, self.output)?;
         }
-        waited.map_or(Ok(Exit::Success), |waited| {
-            waited.finish(WaitGoal::Serve, is_table)
-        })
+        waited.map_or(Ok(Exit::Success), |waited| waited.finish(is_table))
     }
 }
 

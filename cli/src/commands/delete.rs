@@ -14,7 +14,7 @@ use torii_resource::duration::DurationArg;
 
 use super::manifests::Manifests;
 use super::resource_arg::{MeshArg, ResourceArg};
-use super::wait::{Baseline, EXIT_CODES, WaitGoal};
+use super::wait::{Baseline, EXIT_CODES, WaitTarget};
 use super::{connect, kind_arg, wait};
 
 const EXAMPLES: &str = "\
@@ -67,7 +67,14 @@ impl Delete {
         };
         let mut revision = None;
         let mut missing = Vec::new();
+        let mut scopes = Vec::new();
         for key in &keys {
+            if self.wait.is_some() {
+                // The deletion reports why a resource cannot be read.
+                let kind = kind_arg::find(key.kind.as_str())?;
+                let stored = client.get(kind, &key.mesh, &key.name).await;
+                scopes.extend(stored.ok().as_ref().and_then(wait::scope_of));
+            }
             match self.delete(&client, key).await? {
                 DeleteOutcome::Deleted(deleted_at) => revision = revision.max(deleted_at),
                 DeleteOutcome::NotFound(title) => missing.push(title),
@@ -78,9 +85,9 @@ impl Delete {
         }
         match (self.wait, revision) {
             (Some(timeout), Some(revision)) => {
-                wait::wait(&client, revision, baseline, timeout, terminal)
-                    .await
-                    .finish(WaitGoal::Remove, true)
+                let target = WaitTarget::deletion(baseline, scopes);
+                let waited = wait::wait(&client, revision, &target, timeout, terminal);
+                waited.await.finish(true)
             }
             _ => Ok(Exit::Success),
         }

@@ -60,7 +60,6 @@ impl Describe {
             ))?;
         }
         let problems = issue::for_resource(&status, &key);
-        let problems: Vec<String> = problems.iter().map(|problem| problem.line(false)).collect();
         print(&format_section("Problems", "none", &problems))?;
         if let Some(changes) = latest_changes(&client, &key).await? {
             print(&format_section("Latest changes", "none retained", &changes))?;

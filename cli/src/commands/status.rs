@@ -4,30 +4,32 @@ use std::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use torii_api_types::status::{Severity, Status};
+use torii_api_types::status::{ReportedProblem, Status};
 
 use crate::error::{Exit, Failure};
-use crate::output::issue::{self, StatusIssue};
 use crate::output::terminal::TextStyle;
 use crate::output::{
     OutputFormat, Terminal, expiry, print, print_streaming, serialize_document, status,
 };
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
+use torii_resource::Kind as _;
+use torii_resource::kinds::Mesh;
 
 use super::connect;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii status                 show nodes, zones and gateways, with the revision that each has acknowledged
+  torii status                 show nodes, zones and proxies, with the revision that each has acknowledged
   torii status -o json
   torii status --context east  show the view of zone east
   torii status --watch         print the status again whenever it changes
-  torii status --check         for scripts: exit with 3 if anything is not served correctly
+  torii status --check         for scripts: exit with 3 if there is an error
+  torii status -m shop --check consider only the mesh shop
 
-Problems are listed below the tables: disconnected gateways, configuration that Envoy rejected, resources that a gateway
-cannot serve, and zones that have paused syncing. State that has not been reported is shown as unknown. A disconnected
-gateway stays listed until it reconnects or you delete it:
+Problems are listed below the tables. An error means that something declared is not in effect, or that its state is
+unknown. A warning means that everything is still served. A disconnected proxy stays listed until it reconnects or you
+delete it:
 
   torii delete dataplane NAME --context ZONE";
 
@@ -42,7 +44,11 @@ pub(crate) struct ShowStatus {
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
-    /// Exit with code 3 if anything is not served correctly
+    /// Omit the proxies and problems of other meshes
+    #[arg(short, long, value_name = "MESH")]
+    mesh: Option<String>,
+
+    /// Exit with code 3 if there is an error. Warnings do not count
     #[arg(long, conflicts_with = "watch")]
     check: bool,
 
@@ -57,16 +63,27 @@ pub(crate) struct ShowStatus {
 impl ShowStatus {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
-        let document = client.status().await?;
+        if let Some(mesh) = &self.mesh {
+            // A misspelled mesh would have no problems.
+            client.get(&Mesh::DESCRIPTOR, "", mesh).await?;
+        }
+        let document = self.fetch(&client).await?;
         if self.watch {
             return self.run_watch(&client, document, terminal).await;
         }
         print(&self.render(&document, terminal)?)?;
-        let fails = |item: &StatusIssue| item.severity >= Severity::Degraded;
-        if self.check && issue::from_status(&document).iter().any(fails) {
+        if self.check && document.problems.iter().any(ReportedProblem::is_error) {
             return Err(Failure::NotServed);
         }
         Ok(Exit::Success)
+    }
+
+    async fn fetch(&self, client: &RestClient) -> Result<Status, Failure> {
+        let mut status = client.status().await?;
+        if let Some(mesh) = &self.mesh {
+            status.retain_mesh(mesh);
+        }
+        Ok(status)
     }
 
     /// Prints the status and each change until the process exits, standard output closes, or a
@@ -80,7 +97,7 @@ impl ShowStatus {
         print_streaming(&self.render(&previous, terminal)?)?;
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let document = client.status().await?;
+            let document = self.fetch(client).await?;
             if document != previous {
                 let next = self.separator(terminal) + &self.render(&document, terminal)?;
                 print_streaming(&next)?;

@@ -7,7 +7,7 @@ use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
 use torii_resource::duration::DurationArg;
 
-use super::wait::{Baseline, EXIT_CODES, WaitGoal};
+use super::wait::{Baseline, EXIT_CODES, WaitTarget};
 use super::{apply, connect, diff, wait};
 
 const EXAMPLES: &str = "\
@@ -43,9 +43,13 @@ pub(crate) struct Undo {
 impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
-        let baseline = match self.wait {
-            Some(_) => Baseline::fetch(&client).await?,
-            None => Baseline::default(),
+        let (baseline, preview) = match self.wait {
+            // Only a dry run returns the contents of the resources.
+            Some(_) => (
+                Baseline::fetch(&client).await?,
+                client.undo(&self.revision, true).await?.outcomes,
+            ),
+            None => Default::default(),
         };
         let applied = client.undo(&self.revision, self.dry_run).await?;
         if self.dry_run {
@@ -57,9 +61,18 @@ impl Undo {
         }
         print(&apply::render(&applied, false))?;
         match self.wait {
-            Some(timeout) => wait::wait(&client, applied.revision, baseline, timeout, terminal)
-                .await
-                .finish(WaitGoal::Serve, true),
+            Some(timeout) => {
+                let documents = preview.iter();
+                let documents =
+                    documents.filter_map(|change| change.after.as_ref().or(change.before.as_ref()));
+                let target = WaitTarget::new(
+                    baseline,
+                    documents.filter_map(wait::scope_of),
+                    &applied.outcomes,
+                );
+                let waited = wait::wait(&client, applied.revision, &target, timeout, terminal);
+                waited.await.finish(true)
+            }
             None => Ok(Exit::Success),
         }
     }

@@ -1,46 +1,40 @@
-//! `--wait`: waits until every Envoy has acknowledged a revision (decision 008).
+//! `--wait`: waits until a change is in effect on the proxies that it affects (decision 008).
 
-use std::collections::BTreeSet;
-use std::time::{SystemTime, UNIX_EPOCH};
+mod target;
 
-use torii_api_types::status::{
-    PropagationStatus, ProxyState, ReportedProblem, ReportedProxy, ReportedZone, Severity, Status,
-};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use serde_json::Value;
+use torii_api_types::status::{PropagationStatus, ProxyState, ResourceScope, Status};
+use torii_client::RestClient;
+use torii_resource::duration::DurationArg;
+use torii_resource::format::{self, ReadOptions, Strictness};
 
 use crate::error::{Exit, Failure};
 use crate::output::error::print_stderr;
 use crate::output::progress::Progress;
-use crate::output::status::proxy_state;
-use crate::output::terminal::TextStyle;
 use crate::output::{Terminal, issue, print};
-use torii_client::RestClient;
-use torii_resource::duration::DurationArg;
+
+use target::WaitOutcome;
+pub(super) use target::WaitTarget;
 
 /// Help text for the exit codes, shared by all commands with `--wait`.
 pub(super) const EXIT_CODES: &str = "\
 Exit codes with --wait:
-  0  every gateway in every connected zone has acknowledged the change, and at least one serves it
+  0  the change is in effect on every proxy that it affects, in every connected zone
   1  nothing was stored: the change was rejected or the control plane is unreachable
   2  nothing was stored: the context is a zone, and --wait requires the global control plane
-  3  the change was stored but is not served everywhere: Envoy rejected it, a listener was omitted, a gateway or zone is
-     disconnected or unresponsive, the wait timed out, or there are no gateways; the output gives the details";
+  3  the change was stored, but one of its listeners, routes, certificates or backends does not work, a proxy that it
+     affects does not have it, or it caused another error; the output gives the details";
 
-/// What the change is meant to achieve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WaitGoal {
-    /// At least one gateway must serve the change.
-    Serve,
-    /// The change removes configuration, so it is not a failure if nothing is served afterwards.
-    Remove,
-}
+/// How often to check again while a backend or gateway may still be starting.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of proxies that the success message names.
+const MAX_NAMED_PROXIES: usize = 8;
 
-/// The status before a change, used to detect zones that disconnect and problems that are new.
+/// The status before a change, used to tell what the change caused.
 #[derive(Debug, Default)]
-pub(super) struct Baseline {
-    zones: Vec<ReportedZone>,
-    /// Problems that the control plane reported about itself, such as expired certificates.
-    problems: Vec<ReportedProblem>,
-}
+pub(super) struct Baseline(Status);
 
 impl Baseline {
     /// Fetches the baseline. A failed status request does not block the write.
@@ -48,96 +42,80 @@ impl Baseline {
     /// # Errors
     /// Fails if the control plane is a zone, because zones do not track propagation.
     pub(super) async fn fetch(client: &RestClient) -> Result<Self, Failure> {
-        let status: Option<Status> = client.status().await.ok();
-        let status = status.unwrap_or_default();
+        let status = client.status().await.unwrap_or_default();
         if status.role == "zone" {
             return Err(Failure::Usage(format!(
                 "--wait requires the global control plane, but this is zone {}; nothing was stored. Remove --wait and use `torii status` to see what is served",
                 status.name
             )));
         }
-        Ok(Self {
-            zones: status.zones,
-            problems: status.problems,
-        })
-    }
-
-    /// Returns the problems in `current` that are not in the baseline.
-    fn new_problems(&self, current: Vec<ReportedProblem>) -> Vec<ReportedProblem> {
-        let existing: BTreeSet<_> = self.problems.iter().map(problem_key).collect();
-        let new_problems = current.into_iter();
-        new_problems
-            .filter(|problem| !existing.contains(&problem_key(problem)))
-            .collect()
-    }
-
-    fn was_connected(&self, zone: &str) -> bool {
-        let mut zones = self.zones.iter();
-        zones.any(|reported| reported.name == zone && reported.connected == Some(true))
-    }
-
-    fn problems(&self, zone: &str) -> BTreeSet<(&str, &str, &str)> {
-        let zones = self.zones.iter().filter(|reported| reported.name == zone);
-        zones
-            .flat_map(|zone| &zone.problems)
-            .map(problem_key)
-            .collect()
+        Ok(Self(status))
     }
 }
 
-/// Identifies a problem by resource, field and reason, regardless of the affected proxies.
-fn problem_key(problem: &ReportedProblem) -> (&str, &str, &str) {
-    (&problem.resource, &problem.field, &problem.reason)
+/// Returns the scope of a resource that the REST API returned.
+pub(super) fn scope_of(resource: &Value) -> Option<ResourceScope> {
+    let options = ReadOptions {
+        strictness: Strictness::Lenient,
+        ..ReadOptions::default()
+    };
+    let document = format::from_json(resource.to_string().as_bytes(), "resource", &options);
+    Some(ResourceScope::from_parsed(&document.ok()?.resource))
 }
 
 /// The result of waiting for a revision.
 #[derive(Debug)]
 pub(super) struct WaitResult {
     revision: u64,
-    timeout: DurationArg,
     color: bool,
-    baseline: Baseline,
-    /// Control plane problems that appeared after the change.
-    new_problems: Vec<ReportedProblem>,
+    outcome: WaitOutcome,
     pub(super) propagation: Option<PropagationStatus>,
 }
 
-/// Waits until every Envoy has acknowledged or rejected `revision`, or until `timeout` elapses.
+/// Waits until `revision` is in effect, until it is certain to fail, or until `timeout` elapses.
 pub(super) async fn wait(
     client: &RestClient,
     revision: u64,
-    baseline: Baseline,
+    target: &WaitTarget,
     timeout: DurationArg,
     terminal: Terminal,
 ) -> WaitResult {
+    let deadline = Instant::now() + timeout.0;
+    let remaining = || deadline.saturating_duration_since(Instant::now());
     let mut progress = terminal.progress.then(|| Progress::new(terminal));
-    let on_status = |propagation: &PropagationStatus| {
-        if let Some(progress) = &mut progress {
-            progress.set_message(&progress_text(propagation));
+    let (outcome, propagation) = loop {
+        let on_status = |propagation: &PropagationStatus| {
+            if let Some(progress) = &mut progress {
+                progress.set_message(&progress_text(propagation));
+            }
+            target.is_settled(propagation, now_unix_ms())
+        };
+        let limit = remaining().max(RECHECK_INTERVAL.min(timeout.0));
+        // The change is already stored, so a failed request only makes the outcome unknown.
+        let propagation = match client.watch_propagation(revision, limit, on_status).await {
+            Ok(Some(propagation)) => propagation,
+            Ok(None) => break (WaitOutcome::unknown(revision, "no response"), None),
+            Err(error) => break (WaitOutcome::unknown(revision, &error.to_string()), None),
+        };
+        let outcome = match client.status().await {
+            Ok(status) => target.evaluate(&propagation, &status, timeout),
+            Err(error) => WaitOutcome::unknown(revision, &error.to_string()),
+        };
+        if !outcome.may_recover() || remaining() <= RECHECK_INTERVAL {
+            break (outcome, Some(propagation));
         }
-        propagation.is_settled(now_unix_ms())
+        if let (Some(progress), Some(first)) = (&mut progress, outcome.errors.first()) {
+            progress.set_message(&format!("waiting for {}", first.resource));
+        }
+        tokio::time::sleep(RECHECK_INTERVAL).await;
     };
-    let propagation = client
-        .watch_propagation(revision, timeout.0, on_status)
-        .await;
     if let Some(progress) = &mut progress {
         progress.done();
     }
-    // The change is already stored, so a failed watch only makes the outcome unknown.
-    let propagation = propagation.unwrap_or_else(|error| {
-        print_stderr(&format!(
-            "{} {error}",
-            TextStyle::Warning.apply("unknown:", terminal.color_stderr)
-        ));
-        None
-    });
-    let status: Option<Status> = client.status().await.ok();
     WaitResult {
         revision,
-        timeout,
         color: terminal.color_stderr,
-        new_problems: baseline.new_problems(status.unwrap_or_default().problems),
-        baseline,
+        outcome,
         propagation,
     }
 }
@@ -151,152 +129,40 @@ fn now_unix_ms() -> u64 {
 impl WaitResult {
     /// Prints the result and converts it to an exit status. `print_success` enables the success
     /// message on standard output.
-    pub(super) fn finish(self, goal: WaitGoal, print_success: bool) -> Result<Exit, Failure> {
-        let Some(propagation) = &self.propagation else {
-            print_stderr(&format!(
-                "{} revision {} was stored, but its propagation status is unknown",
-                TextStyle::Bad.apply("not served:", self.color),
-                self.revision
-            ));
-            return Err(Failure::NotServed);
-        };
-        let outcome =
-            WaitOutcome::evaluate(propagation, &self.baseline, goal, self.timeout, self.color);
-        let new_problems = self.new_problems.iter();
-        let new_problems: Vec<_> = new_problems
-            .map(|problem| issue::from_problem("", problem).line(self.color))
-            .collect();
-        for line in new_problems
-            .iter()
-            .chain(&outcome.warnings)
-            .chain(&outcome.failures)
-        {
-            print_stderr(line);
+    pub(super) fn finish(self, print_success: bool) -> Result<Exit, Failure> {
+        let WaitOutcome {
+            served,
+            warnings,
+            errors,
+        } = &self.outcome;
+        for problem in warnings.iter().chain(errors) {
+            print_stderr(&issue::line(problem, self.color));
         }
-        if !outcome.failures.is_empty() {
+        if !errors.is_empty() {
             return Err(Failure::NotServed);
         }
         if print_success {
-            print(&outcome.success_message(propagation.revision))?;
+            print(&success_message(self.revision, served))?;
         }
         Ok(Exit::Success)
     }
 }
 
-/// The evaluation of a propagation status.
-#[derive(Debug, Default)]
-struct WaitOutcome {
-    /// `ZONE MESH/NAME` of each proxy that serves the revision.
-    served: Vec<String>,
-    /// Warnings that do not fail the command.
-    warnings: Vec<String>,
-    /// Reasons why the change is not served; empty on success.
-    failures: Vec<String>,
-}
-
-impl WaitOutcome {
-    fn evaluate(
-        propagation: &PropagationStatus,
-        baseline: &Baseline,
-        goal: WaitGoal,
-        timeout: DurationArg,
-        color: bool,
-    ) -> Self {
-        let mut outcome = Self::default();
-        let not_served = TextStyle::Bad.apply("not served:", color);
-        let unknown = TextStyle::Warning.apply("unknown:", color);
-        for zone in &propagation.zones {
-            let name = &zone.name;
-            if zone.connected != Some(true) {
-                if baseline.was_connected(name) {
-                    let line = format!("{not_served} zone {name} disconnected during the wait");
-                    outcome.failures.push(line);
-                } else {
-                    let line = format!("{unknown} zone {name} is not connected; skipped");
-                    outcome.warnings.push(line);
-                }
-                continue;
-            }
-            if !zone.reports_proxies() {
-                let line = format!(
-                    "{unknown} zone {name} is a Kuma zone and does not report gateway status; skipped"
-                );
-                outcome.warnings.push(line);
-                continue;
-            }
-            if !zone.has_revision(propagation.epoch, propagation.revision) {
-                let reasons = [&zone.fence_reason, &zone.error];
-                let reasons = reasons.iter().filter(|reason| !reason.is_empty());
-                let reasons: String = reasons.map(|reason| format!(": {reason}")).collect();
-                outcome.failures.push(format!(
-                    "{not_served} zone {name} is at revision {} after {timeout}{reasons}",
-                    zone.revision
-                ));
-            }
-            for proxy in &zone.proxies {
-                outcome.evaluate_proxy(zone, proxy, timeout, color);
-            }
-            let existing = baseline.problems(name);
-            for problem in &zone.problems {
-                let line = || issue::from_problem(name, problem).line(color);
-                // An outage fails every time, even if it is not new. Otherwise rerunning a pipeline
-                // would succeed. A removal is exempt because deleting a listener's last route
-                // legitimately omits the listener.
-                if problem.severity == Severity::Outage && goal == WaitGoal::Serve {
-                    outcome.failures.push(line());
-                } else if !existing.contains(&problem_key(problem)) {
-                    outcome.warnings.push(line());
-                }
-            }
-        }
-        if outcome.served.is_empty() && outcome.failures.is_empty() && goal == WaitGoal::Serve {
-            outcome.failures.push(format!(
-                "{not_served} no gateway serves revision {}",
-                propagation.revision
-            ));
-        }
-        outcome
+fn success_message(revision: u64, served: &[String]) -> String {
+    if served.is_empty() {
+        return format!(
+            "revision {revision} is stored in every connected zone; it selects no running proxy\n"
+        );
     }
-
-    fn evaluate_proxy(
-        &mut self,
-        zone: &ReportedZone,
-        proxy: &ReportedProxy,
-        timeout: DurationArg,
-        color: bool,
-    ) {
-        let issues = issue::for_proxy(&zone.name, proxy);
-        let issues = issues.iter().map(|issue| issue.line(color));
-        if proxy.state == ProxyState::Acknowledged {
-            self.warnings.extend(issues);
-            if proxy.is_serving() {
-                self.served.push(format!("{} {}", zone.name, proxy.id));
-            }
-            return;
-        }
-        let has_issues = issues.len() > 0;
-        self.failures.extend(issues);
-        let final_state = matches!(proxy.state, ProxyState::Rejected | ProxyState::Disconnected);
-        if !has_issues || !final_state {
-            self.failures.push(format!(
-                "{} zone {}, {} is {} after {timeout} (sent {}, acknowledged {})",
-                TextStyle::Bad.apply("not served:", color),
-                zone.name,
-                proxy.id,
-                proxy_state(proxy.state).0,
-                proxy.sent,
-                proxy.acknowledged
-            ));
-        }
-    }
-
-    fn success_message(&self, revision: u64) -> String {
-        if self.served.is_empty() {
-            return format!("no gateway serves anything at revision {revision}\n");
-        }
-        let served = self.served.join(", ");
-        format!("revision {revision} is served by: {served}\n")
-    }
+    let (named, others) = served.split_at(served.len().min(MAX_NAMED_PROXIES));
+    let others = match others.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    format!(
+        "revision {revision} is served by: {}{others}\n",
+        named.join(", ")
+    )
 }
 
 fn progress_text(propagation: &PropagationStatus) -> String {
@@ -309,7 +175,7 @@ fn progress_text(propagation: &PropagationStatus) -> String {
         .filter(|proxy| proxy.state == ProxyState::Acknowledged)
         .count();
     format!(
-        "revision {}: acknowledged by {ready} of {} gateways",
+        "revision {}: acknowledged by {ready} of {} proxies",
         propagation.revision,
         proxies().count()
     )

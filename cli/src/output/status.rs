@@ -1,6 +1,6 @@
 //! Renders a control plane's status as tables. Unknown state is never shown as healthy.
 
-use torii_api_types::status::{ProxyState, ReportedNode, ReportedZone, Status};
+use torii_api_types::status::{ProxyState, ReportedNode, ReportedProxyType, ReportedZone, Status};
 
 use super::issue;
 use super::table::TextTable;
@@ -8,7 +8,7 @@ use super::terminal::TextStyle;
 
 const UNKNOWN: (&str, Option<TextStyle>) = ("unknown", Some(TextStyle::Warning));
 
-/// Renders the nodes, zones and gateways, followed by any problems.
+/// Renders the nodes, zones and proxies, followed by any problems.
 pub(crate) fn render(status: &Status, color: bool) -> String {
     let mut sections = vec![render_headline(status)];
     sections.push(render_nodes(&status.nodes, color));
@@ -63,7 +63,13 @@ fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
 fn render_zones(zones: &[ReportedZone], color: bool) -> String {
     let mut table = TextTable::new(
         &[
-            "ZONE", "STATE", "REVISION", "NODE", "KIND", "VERSION", "TOKEN",
+            "ZONE",
+            "STATE",
+            "REVISION",
+            "NODE",
+            "KIND",
+            "VERSION",
+            "AUTHENTICATION",
         ],
         color,
     );
@@ -75,7 +81,7 @@ fn render_zones(zones: &[ReportedZone], color: bool) -> String {
         };
         let token = match (zone.connected, zone.authenticated) {
             (None, _) => UNKNOWN,
-            (Some(_), true) => ("yes", None),
+            (Some(_), true) => ("token", None),
             (Some(_), false) => ("none", Some(TextStyle::Warning)),
         };
         table.row([
@@ -84,11 +90,18 @@ fn render_zones(zones: &[ReportedZone], color: bool) -> String {
             (&revision, None),
             (&zone.node, None),
             (or_unknown(&zone.kind), None),
-            (or_unknown(&zone.version), None),
+            (or_unknown(product_version(&zone.version)), None),
             token,
         ]);
     }
     render_unless_empty(&table)
+}
+
+/// A Torii zone appends its own version to the Kuma version that it is compatible with.
+pub(crate) fn product_version(version: &str) -> &str {
+    version
+        .split_once(".torii-")
+        .map_or(version, |(_, own)| own)
 }
 
 pub(crate) fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
@@ -102,7 +115,15 @@ pub(crate) fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle
 
 fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
     let mut table = TextTable::new(
-        &["ZONE", "PROXY", "STATE", "SENT", "ACKNOWLEDGED", "ENVOY"],
+        &[
+            "ZONE",
+            "PROXY",
+            "TYPE",
+            "STATE",
+            "SENT",
+            "ACKNOWLEDGED",
+            "ENVOY",
+        ],
         color,
     );
     for zone in zones {
@@ -114,6 +135,7 @@ fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
             table.row([
                 (zone.name.as_str(), None),
                 (&proxy.id, None),
+                (proxy_type(proxy.r#type), None),
                 proxy_state(proxy.state),
                 (&sent, None),
                 (&acknowledged, None),
@@ -122,6 +144,16 @@ fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
         }
     }
     render_unless_empty(&table)
+}
+
+fn proxy_type(proxy_type: ReportedProxyType) -> &'static str {
+    match proxy_type {
+        ReportedProxyType::Sidecar => "sidecar",
+        ReportedProxyType::BuiltinGateway => "builtin gateway",
+        ReportedProxyType::DelegatedGateway => "delegated gateway",
+        ReportedProxyType::Ingress => "ingress",
+        ReportedProxyType::Egress => "egress",
+    }
 }
 
 fn format_revision(revision: u64) -> String {
@@ -151,8 +183,8 @@ fn render_unless_empty(table: &TextTable) -> String {
 }
 
 fn render_issues(status: &Status, color: bool) -> String {
-    let issues = issue::from_status(status);
-    let lines = issues.iter().map(|issue| issue.line(color) + "\n");
+    let problems = status.problems.iter();
+    let lines = problems.map(|problem| issue::line(problem, color) + "\n");
     lines.collect()
 }
 

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
-use torii_local::{Playground, PlaygroundError, gateway, route_with_header, wait_until};
+use torii_local::{Playground, gateway, route_with_header, wait_until};
 
 use crate::wait_status::expect_exit_code;
 use crate::{DEADLINE, with_envoy};
@@ -93,19 +93,25 @@ async fn killed_endpoint_is_reported_until_it_recovers() {
     let line = status.lines().find(|line| line.contains("is unreachable"));
     let line = line.unwrap();
     for fragment in [
-        "problem: zone east, default/gateway-east: Dataplane default/app-east: ",
+        "warning: zone east, default/gateway-east: Dataplane default/app-east: ",
         ":5000 of service demo-app_kuma-demo_svc_5000 ",
         "(1 of 2 endpoints): check that the application is running",
     ] {
         assert!(line.contains(fragment), "{fragment}: {line}");
     }
     wait_for_output(&playground, Some("east"), &explain, "unreachable since").await;
-    let checked = playground.torii(&["status", "--check"], "").await;
-    let exits_with_3 = |error: &PlaygroundError| matches!(error, PlaygroundError::Command { status, .. } if status.ends_with(" 3"));
-    assert!(checked.as_ref().is_err_and(exits_with_3), "{checked:?}");
+    // The other instance answers every request.
+    playground.torii(&["status", "--check"], "").await.unwrap();
 
     app.start().await.unwrap();
-    wait_for_output(&playground, None, &["status", "--check"], "gateway-east").await;
+    wait_until("the endpoint recovers", DEADLINE, || async {
+        let status = wait_for_output(&playground, None, &["status"], "gateway-east").await;
+        (!status.contains("is unreachable"))
+            .then_some(())
+            .ok_or(status)
+    })
+    .await
+    .unwrap();
     playground.stop().await;
 }
 
@@ -197,11 +203,18 @@ async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
     let reports_both = |output: &str| unhealthy.iter().all(|expected| output.contains(expected));
     let output = wait_for_status(&playground, &["status"], reports_both).await;
     assert!(output.contains("(its only endpoint)"), "{output}");
-    let change = route_with_header("x-change", "with unhealthy endpoints");
+    let other_route = route_with_header("x-change", "with unhealthy endpoints");
+    playground.apply_and_wait(&other_route).await.unwrap();
     let waited = playground
-        .torii(&["apply", "-f", "-", "--wait=60s"], &change)
+        .torii(&["apply", "-f", "-", "--wait=2s"], &tcp_resources())
         .await;
-    assert!(reports_both(&expect_exit_code(3, waited)));
+    let stderr = expect_exit_code(3, waited);
+    for (service, ..) in TCP_SERVICES {
+        let expected = format!(
+            "MeshGatewayRoute default/{service}: conf.tcp.rules[0].backends[0]: all endpoints"
+        );
+        assert!(stderr.contains(&expected), "{stderr}");
+    }
 
     let servers = TCP_SERVICES.map(|(_, _, port)| {
         tokio::spawn(async move {

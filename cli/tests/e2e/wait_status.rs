@@ -49,7 +49,7 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
     playground.gateway("west").unwrap().kill9().await;
     let stderr = expect_exit_code(3, apply_change(&playground, "one", "15s").await);
     assert!(
-        stderr.contains("disconnected: zone west, default/gateway-west"),
+        stderr.contains("zone west, default/gateway-west: disconnected"),
         "{stderr}"
     );
     expect_exit_code(3, check_status(&playground).await);
@@ -67,7 +67,7 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
     playground.wait_global_ready(0).await.unwrap();
     let stderr = expect_exit_code(3, apply_change(&playground, "two", "15s").await);
     assert!(
-        stderr.contains("disconnected: zone west, default/gateway-west"),
+        stderr.contains("zone west, default/gateway-west: disconnected"),
         "{stderr}"
     );
 
@@ -91,8 +91,9 @@ async fn gracefully_stopped_gateway_is_not_expected() {
     assert!(!output.contains("gateway-west"), "{output}");
     check_status(&playground).await.unwrap();
     playground.gateway("east").unwrap().stop().await;
-    let stderr = expect_exit_code(3, apply_change(&playground, "two", "20s").await);
+    let stderr = expect_exit_code(3, apply_change(&playground, "two", "5s").await);
     assert!(stderr.contains("no gateway serves"), "{stderr}");
+    expect_exit_code(3, check_status(&playground).await);
     playground.stop().await;
 }
 
@@ -174,9 +175,12 @@ async fn unserved_listener_fails_every_wait() {
     playground.gateway("east").unwrap().kill9().await;
     let delete = ["delete", "dataplane", "gateway-east"];
     playground.torii_in("east", &delete, "").await.unwrap();
-    wait_until("status --check succeeds", DEADLINE, || async {
-        let checked = check_status(&playground).await;
-        checked.map(drop).map_err(|error| error.to_string())
+    wait_until("only the missing gateway is reported", DEADLINE, || async {
+        let status = playground.torii(&["status"], "").await;
+        let status = status.map_err(|error| error.to_string())?;
+        (status.contains("no gateway serves") && !status.contains("no-such-secret"))
+            .then_some(())
+            .ok_or(status)
     })
     .await
     .unwrap();
@@ -220,7 +224,6 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
     let resources = route_with_header("x-change", "other");
     let resources = format!("{}---\n{}", other(&gateway()), other(&resources));
     playground.apply(&resources).await.unwrap();
-    check_status(&playground).await.unwrap();
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: gateway-other\nnetworking:\n  address: {address}\n  gateway:\n    \
          type: BUILTIN\n    tags: {{kuma.io/service: other-gateway}}\n"
@@ -252,6 +255,8 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
     expect_exit_code(3, check_status(&playground).await);
 
     second.stop().await;
+    let delete = ["delete", "-f", "-"];
+    playground.torii(&delete, &resources).await.unwrap();
     wait_until("status --check succeeds", DEADLINE, || async {
         let checked = check_status(&playground).await;
         checked.map(drop).map_err(|error| error.to_string())
@@ -313,5 +318,98 @@ async fn zone_reports_its_gateways_while_global_is_down() {
     )
     .await
     .unwrap();
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn template_that_removes_listeners_fails_every_check() {
+    let options = with_envoy();
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let template = "{type: ProxyTemplate, name: all, selectors: [{match: {kuma.io/service: '*'}}], conf: {imports: [default-proxy]}}";
+    for _ in 0..2 {
+        let stderr = expect_exit_code(3, playground.apply_and_wait(template).await);
+        for expected in [
+            "lacks 'gateway-proxy'",
+            "ProxyTemplate default/all: conf.imports",
+        ] {
+            assert!(stderr.contains(expected), "{stderr}");
+        }
+    }
+    expect_exit_code(3, check_status(&playground).await);
+    expect_exit_code(3, apply_change(&playground, "one", "60s").await);
+    let describe = ["describe", "meshgateway", "edge-gateway"];
+    let described = playground.torii(&describe, "").await.unwrap();
+    assert!(
+        described.contains("the listener is not served"),
+        "{described}"
+    );
+    let scrape = format!(
+        "http://{}:5680/metrics",
+        playground.layout().zone_address(0)
+    );
+    let metrics = playground.probe().get(&scrape, None).await.unwrap().body;
+    let errors = metrics.lines().find(|line| {
+        line.starts_with("torii_problems{")
+            && line.contains("\"error\"")
+            && line.contains("\"configuration\"")
+    });
+    assert!(errors.is_some_and(|line| line.ends_with(" 2")), "{metrics}");
+
+    let delete = ["delete", "proxytemplate", "all", "--wait"];
+    playground.torii(&delete, "").await.unwrap();
+    check_status(&playground).await.unwrap();
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn crashed_sidecar_fails_only_changes_that_select_it() {
+    let options = with_envoy();
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let address = playground.layout().zone_address(0);
+    let dataplane = format!(
+        "type: Dataplane\nmesh: default\nname: worker\nnetworking:\n  address: {address}\n  \
+         inbound: [{{port: 7001, servicePort: 7002, tags: {{kuma.io/service: worker}}}}]\n"
+    );
+    let sidecar = playground
+        .proxy("east", "worker", &dataplane)
+        .await
+        .unwrap();
+    let wait_for = async |expected: &str| {
+        wait_until(expected, DEADLINE, || async {
+            let status = playground.torii(&["status"], "").await;
+            let status = status.map_err(|error| error.to_string())?;
+            status.contains(expected).then_some(()).ok_or(status)
+        })
+        .await
+        .unwrap();
+    };
+    wait_for("default/worker").await;
+    sidecar.kill9().await;
+    wait_for("error: zone east, default/worker: disconnected").await;
+
+    let output = apply_change(&playground, "one", "60s").await.unwrap();
+    assert!(
+        output.ends_with("is served by: east default/gateway-east\n"),
+        "{output}"
+    );
+    let timeout = |source: &str| {
+        format!(
+            "{{type: Timeout, name: {source}, sources: [{{match: {{kuma.io/service: {source}}}}}], \
+             destinations: [{{match: {{kuma.io/service: '*'}}}}], conf: {{connectTimeout: 3s}}}}"
+        )
+    };
+    playground
+        .apply_and_wait(&timeout("edge-gateway"))
+        .await
+        .unwrap();
+    let apply = ["apply", "-f", "-", "--wait=2s"];
+    let stderr = expect_exit_code(3, playground.torii(&apply, &timeout("worker")).await);
+    assert!(stderr.contains("default/worker: disconnected"), "{stderr}");
     playground.stop().await;
 }

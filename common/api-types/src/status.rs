@@ -1,7 +1,12 @@
 //! Response types of `GET /torii/status` and `GET /torii/propagation/{revision}`. The control
 //! planes fill them in and the CLI reads them.
 
+mod evaluate;
+mod problem;
+mod scope;
 mod sync_state;
+
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -12,6 +17,9 @@ use torii_proto::torii::status::v1 as wire;
 
 use crate::is_default;
 
+pub use evaluate::proxy_problems;
+pub use problem::{ProblemCategory, ReportedProblem, Severity};
+pub use scope::ResourceScope;
 pub use sync_state::{at_revision, is_in_sync};
 
 /// Response to `GET /torii/status` on a global or zone control plane.
@@ -37,7 +45,7 @@ pub struct Status {
     /// Persistent warnings, such as a zone that was admitted without a token.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// Problems detected by this control plane. Problems reported by zones are in `zones`.
+    /// All errors and warnings, errors first. It includes `warnings` and the problems of `zones`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<ReportedProblem>,
     /// The next token or certificate of each kind to expire.
@@ -196,6 +204,54 @@ pub struct ReportedProxy {
     /// the time is unknown.
     #[serde(default, skip_serializing_if = "is_default")]
     pub connected_since_unix_ms: u64,
+    /// What the proxy does.
+    #[serde(default)]
+    pub r#type: ReportedProxyType,
+    /// The services of its inbounds or its gateway.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<String>,
+    /// The tags of each inbound, or of its gateway. Omitted for a sidecar that has no problem.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<BTreeMap<String, String>>,
+    /// The MeshGateway that it serves, if it is a builtin gateway that one selects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<ReportedGateway>,
+}
+
+/// The role of a proxy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum ReportedProxyType {
+    /// A proxy next to an application.
+    #[default]
+    Sidecar,
+    /// A gateway that a MeshGateway configures.
+    BuiltinGateway,
+    /// The proxy next to another product's gateway.
+    DelegatedGateway,
+    /// A zone ingress.
+    Ingress,
+    /// A zone egress.
+    Egress,
+}
+
+/// The MeshGateway that a builtin gateway serves.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReportedGateway {
+    /// Name of the MeshGateway in the proxy's zone.
+    pub name: String,
+    /// In the order of `conf.listeners`.
+    pub listeners: Vec<ReportedListener>,
+}
+
+/// A listener of a builtin gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReportedListener {
+    /// The merged tags of the proxy, the MeshGateway and the listener, which routes select.
+    pub tags: BTreeMap<String, String>,
+    /// Names of the Secrets that hold its certificates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
 }
 
 /// An xDS update that Envoy rejected (a NACK).
@@ -210,52 +266,6 @@ pub struct ReportedRejection {
     pub message: String,
     /// Revision that was being sent.
     pub revision: u64,
-}
-
-/// Impact of a problem on client traffic.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    Serialize,
-    Deserialize,
-    ToSchema,
-)]
-#[serde(rename_all = "lowercase")]
-pub enum Severity {
-    /// Traffic is unaffected, but some configuration has no effect or something will fail soon.
-    #[default]
-    Notice,
-    /// Some requests are handled incorrectly, or a small part of the configuration is omitted.
-    Degraded,
-    /// A whole listener, gateway or service is not served.
-    Outage,
-}
-
-/// Configuration that is not served as its author may expect, or soon will not be.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct ReportedProblem {
-    /// Impact on client traffic.
-    #[serde(default)]
-    pub severity: Severity,
-    /// The affected resource, such as `MeshGatewayRoute default/edge-gateway-route`.
-    pub resource: String,
-    /// Field path.
-    pub field: String,
-    /// The cause.
-    pub reason: String,
-    /// `mesh/name` of the first affected proxy. Empty if the problem is not specific to a proxy.
-    pub proxy: String,
-    /// Number of additional affected proxies.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub other_proxies: u32,
 }
 
 /// One line of the response to `GET /torii/propagation/{revision}`. A line is sent on each change,
@@ -283,6 +293,16 @@ impl From<wire::ProxyReport> for ReportedProxy {
     fn from(report: wire::ProxyReport) -> Self {
         Self {
             state: ProxyState::from_report(&report),
+            r#type: match report.r#type() {
+                wire::ProxyType::Sidecar => ReportedProxyType::Sidecar,
+                wire::ProxyType::BuiltinGateway => ReportedProxyType::BuiltinGateway,
+                wire::ProxyType::DelegatedGateway => ReportedProxyType::DelegatedGateway,
+                wire::ProxyType::Ingress => ReportedProxyType::Ingress,
+                wire::ProxyType::Egress => ReportedProxyType::Egress,
+            },
+            services: report.services,
+            tags: report.tags.into_iter().map(|set| set.tags).collect(),
+            gateway: report.gateway.map(ReportedGateway::from),
             id: report.id,
             sent: report.sent,
             acknowledged: report.acknowledged,
@@ -300,6 +320,18 @@ impl From<wire::ProxyReport> for ReportedProxy {
     }
 }
 
+impl From<wire::ServedGateway> for ReportedGateway {
+    fn from(gateway: wire::ServedGateway) -> Self {
+        let listeners = gateway.listeners.into_iter();
+        let listeners = listeners
+            .map(|wire::ServedListener { tags, secrets }| ReportedListener { tags, secrets });
+        Self {
+            name: gateway.name,
+            listeners: listeners.collect(),
+        }
+    }
+}
+
 impl From<wire::Rejection> for ReportedRejection {
     fn from(rejection: wire::Rejection) -> Self {
         Self {
@@ -307,35 +339,6 @@ impl From<wire::Rejection> for ReportedRejection {
             resources: rejection.resources,
             message: rejection.message,
             revision: rejection.revision,
-        }
-    }
-}
-
-impl From<wire::Severity> for Severity {
-    fn from(severity: wire::Severity) -> Self {
-        match severity {
-            wire::Severity::Notice => Self::Notice,
-            wire::Severity::Degraded => Self::Degraded,
-            wire::Severity::Outage => Self::Outage,
-        }
-    }
-}
-
-impl From<wire::Problem> for ReportedProblem {
-    fn from(problem: wire::Problem) -> Self {
-        let severity = problem.severity().into();
-        let resource = if problem.mesh.is_empty() {
-            format!("{} {}", problem.kind, problem.name)
-        } else {
-            format!("{} {}/{}", problem.kind, problem.mesh, problem.name)
-        };
-        Self {
-            severity,
-            resource,
-            field: problem.field,
-            reason: problem.reason,
-            proxy: problem.proxy,
-            other_proxies: problem.other_proxies,
         }
     }
 }

@@ -6,3 +6,4 @@ pub mod blocked;
 pub mod expiry;
 pub(crate) mod index;
 pub mod maintenance;
+pub mod problems;

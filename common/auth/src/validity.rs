@@ -38,18 +38,25 @@ impl Validity {
     /// certificate if there is no leaf. The PEM can be embedded in other bytes, such as an encoded
     /// resource.
     pub fn from_pem(bytes: &[u8]) -> Option<Self> {
-        Self::all_from_pem(bytes).into_iter().next()
+        let parsed: Vec<_> = pem_blocks(bytes).filter_map(parse_block).collect();
+        let leaf = parsed.iter().find(|(role, _)| *role == ChainPosition::Leaf);
+        leaf.or(parsed.first()).map(|(_, validity)| *validity)
     }
 
-    /// Returns the validity periods of all leaf certificates in PEM data, or of all CA certificates
-    /// if there is no leaf.
-    pub fn all_from_pem(bytes: &[u8]) -> Vec<Self> {
-        let parsed: Vec<(bool, Self)> = pem_blocks(bytes).filter_map(parse_block).collect();
-        let has_leaf = parsed.iter().any(|(is_ca, _)| !is_ca);
-        let selected = parsed
+    /// Returns the period in which all certificates in PEM data are valid, including intermediate
+    /// CAs. Root CAs count only if there is nothing else, because clients use their own copies.
+    pub fn common_to_pem(bytes: &[u8]) -> Option<Self> {
+        let parsed: Vec<_> = pem_blocks(bytes).filter_map(parse_block).collect();
+        let only_roots = parsed.iter().all(|(role, _)| *role == ChainPosition::Root);
+        let relevant = parsed
             .into_iter()
-            .filter(|(is_ca, _)| !(has_leaf && *is_ca));
-        selected.map(|(_, validity)| validity).collect()
+            .filter(|(role, _)| only_roots || *role != ChainPosition::Root);
+        relevant
+            .map(|(_, validity)| validity)
+            .reduce(|common, next| Self {
+                until: common.until.min(next.until),
+                from: common.from.max(next.from),
+            })
     }
 
     /// Returns whether the period has ended.
@@ -80,7 +87,14 @@ fn pem_blocks(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-fn parse_block(block: &[u8]) -> Option<(bool, Validity)> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ChainPosition {
+    Leaf,
+    Intermediate,
+    Root,
+}
+
+fn parse_block(block: &[u8]) -> Option<(ChainPosition, Validity)> {
     let der = CertificateDer::from_pem_slice(block).ok()?;
     let (_, certificate) = X509Certificate::from_der(&der).ok()?;
     let at = |seconds| Timestamp::from_second(seconds).ok();
@@ -93,7 +107,14 @@ fn parse_block(block: &[u8]) -> Option<(bool, Validity)> {
             .saturating_add(1))?,
         from: at(certificate.validity().not_before.timestamp())?,
     };
-    Some((certificate.is_ca(), validity))
+    let position = if !certificate.is_ca() {
+        ChainPosition::Leaf
+    } else if certificate.subject() == certificate.issuer() {
+        ChainPosition::Root
+    } else {
+        ChainPosition::Intermediate
+    };
+    Some((position, validity))
 }
 
 #[cfg(test)]
@@ -137,7 +158,7 @@ mod tests {
         let chain = format!("{}{}", ca.certificate_pem(), issued.certificate_pem);
         let spec = [b"\x0a\xff\x00".as_slice(), chain.as_bytes(), b"\x12"].concat();
         let leaf = Validity::from_pem(&spec).unwrap();
-        assert_eq!(Validity::all_from_pem(&spec), [leaf]);
+        assert_eq!(Validity::common_to_pem(&spec), Some(leaf));
         assert!(!leaf.is_expired(at(29)) && leaf.is_expired(at(31)));
         let ca_validity = Validity::from_pem(ca.certificate_pem().as_bytes()).unwrap();
         assert!(!ca_validity.is_expired(at(3600)));

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
@@ -91,7 +92,10 @@ pub struct MetricsError(String);
 
 /// Handle to the process's metrics. Cheap to clone.
 #[derive(Clone)]
-pub struct Metrics(PrometheusHandle);
+pub struct Metrics {
+    handle: PrometheusHandle,
+    collector: Option<Arc<dyn Fn() + Send + Sync>>,
+}
 
 impl fmt::Debug for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -107,16 +111,30 @@ impl Metrics {
     /// Fails if a recorder is already installed.
     pub fn install(labels: &[(&str, &str)]) -> Result<Self, MetricsError> {
         let recorder = builder(labels)?.build_recorder();
-        let metrics = Self(recorder.handle());
+        let metrics = Self {
+            handle: recorder.handle(),
+            collector: None,
+        };
         metrics::set_global_recorder(recorder).map_err(|error| MetricsError(error.to_string()))?;
         describe(SERVER_METRICS);
         Ok(metrics)
     }
 
+    /// Sets a function that updates gauges before each scrape. Use it for values that depend on the
+    /// time, or that would be wasteful to compute on every change.
+    #[must_use]
+    pub fn with_collector(mut self, collector: impl Fn() + Send + Sync + 'static) -> Self {
+        self.collector = Some(Arc::new(collector));
+        self
+    }
+
     /// Renders all metrics, including current process metrics, in the Prometheus text format.
     pub fn render(&self) -> String {
-        self.0.run_upkeep();
-        let mut text = self.0.render();
+        if let Some(collect) = &self.collector {
+            collect();
+        }
+        self.handle.run_upkeep();
+        let mut text = self.handle.render();
         process::render(&mut text);
         text
     }
@@ -127,7 +145,7 @@ impl Metrics {
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(DRAIN_INTERVAL) => self.0.run_upkeep(),
+                () = tokio::time::sleep(DRAIN_INTERVAL) => self.handle.run_upkeep(),
             }
         }
     }
@@ -216,7 +234,10 @@ mod tests {
     #[test]
     fn histogram_is_rendered_with_buckets_help_and_labels() {
         let recorder = builder(&[("zone", "east")]).unwrap().build_recorder();
-        let metrics = Metrics(recorder.handle());
+        let metrics = Metrics {
+            handle: recorder.handle(),
+            collector: None,
+        };
         metrics::with_local_recorder(&recorder, || {
             describe(&[Description::new(
                 "torii_test_seconds",

@@ -92,9 +92,8 @@ async fn propagation_stream_reports_each_change_and_ends_when_all_proxies_ack() 
     store.shutdown().await;
 }
 
-/// `torii status --check` exits with code 3 for any severity above notice.
 #[test]
-fn missing_leader_and_unhealthy_nodes_are_degraded() {
+fn missing_leader_and_unhealthy_nodes_are_errors() {
     let unreachable = UnreachableVoter {
         name: "c".to_owned(),
         address: "10.0.0.3:5686".to_owned(),
@@ -117,7 +116,7 @@ fn missing_leader_and_unhealthy_nodes_are_degraded() {
         assert_eq!(problems.is_empty(), expected.is_empty(), "{problems:?}");
         for problem in problems {
             assert!(problem.reason.contains(expected), "{problem:?}");
-            assert!(problem.severity >= Severity::Degraded, "{problem:?}");
+            assert!(problem.severity == Severity::Error, "{problem:?}");
         }
     }
 }

@@ -20,7 +20,7 @@ pub(crate) fn problems(view: &View) -> Vec<ReportedProblem> {
         })
     });
     let problem = |(zone, key): (&str, &torii_resource::ResourceKey)| ReportedProblem {
-        severity: Severity::Degraded,
+        severity: Severity::Error,
         resource: key.to_string(),
         reason: format!(
             "runs in zone {zone}, which is outside the scope of Mesh {}, and receives no updates. Add the zone to the Mesh's {} label, or stop the proxy",

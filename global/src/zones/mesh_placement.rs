@@ -204,7 +204,7 @@ pub(super) fn unplaced(view: &View) -> BTreeSet<(&str, &str)> {
 /// of it.
 pub(super) fn unattested_problem(mesh: &str, zone: &str) -> ReportedProblem {
     ReportedProblem {
-        severity: Severity::Notice,
+        severity: Severity::Warning,
         resource: ResourceKey::of::<Mesh>("", mesh).to_string(),
         reason: format!(
             "zone {zone} reports proxies of this mesh. It will receive the mesh's private keys once one of them connects with a token issued by the global control plane (`torii generate dataplane-token`). If you expect no proxies there, the zone token may be compromised: revoke it with `torii tokens revoke`"

@@ -69,7 +69,7 @@ pub(crate) fn withheld_secret_problems(view: &View) -> Vec<ReportedProblem> {
                 continue;
             }
             problems.push(ReportedProblem {
-                severity: Severity::Degraded,
+                severity: Severity::Error,
                 resource: gateway.key.to_string(),
                 reason: format!(
                     "belongs to zone {zone} and references {secret}, which is not sent to zone {zone} because no global resource needs it there. To send it, set the Secret's {} label to all zones that should receive it",

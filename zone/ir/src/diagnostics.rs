@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use torii_proto::torii::status::v1::Severity;
+use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::ResourceKey;
 
 /// A problem in a proxy's input resources. The rest of its configuration is still served.
@@ -19,6 +19,8 @@ pub struct Diagnostic {
     pub reason: String,
     /// Impact on traffic.
     pub severity: Severity,
+    /// What the problem is about.
+    pub category: Category,
 }
 
 /// Deduplicated errors and warnings (notes).
@@ -51,6 +53,7 @@ impl DiagnosticLocation<'_> {
             field: field.into(),
             reason: reason.into(),
             severity,
+            category: Category::Configuration,
         }
     }
 }
@@ -98,6 +101,20 @@ impl Diagnostics {
         reason: impl Into<String>,
     ) {
         self.notes.insert(location.error(severity, field, reason));
+    }
+
+    /// Like [`Self::note_as`], for a problem that is not of the category `Configuration`.
+    pub fn note_in(
+        &mut self,
+        (category, severity): (Category, Severity),
+        location: DiagnosticLocation<'_>,
+        field: impl Into<String>,
+        reason: impl Into<String>,
+    ) {
+        self.notes.insert(Diagnostic {
+            category,
+            ..location.error(severity, field, reason)
+        });
     }
 
     /// Returns whether there are no errors.

@@ -64,9 +64,6 @@ impl fmt::Display for Endpoint {
 pub struct NoEndpointsReason {
     /// The message for the user.
     pub reason: &'static str,
-    /// Whether the service has instances but none is ready, which is an outage. A service without
-    /// any instance may simply not be deployed yet.
-    pub down: bool,
 }
 
 impl fmt::Display for NoEndpointsReason {

@@ -8,8 +8,9 @@ use imbl::OrdMap;
 use serde::Serialize;
 
 use crate::{
-    AccessLog, Cluster, Collector, Endpoints, Listener, Patches, RateLimit, RouteTable, Secret,
-    SecretName, Source, Tracing, is_default,
+    AccessLog, Action, Backend, Cluster, Collector, Endpoint, Endpoints, Listener, Patches,
+    RateLimit, Route, RouteTable, Secret, SecretName, Source, Tracing, Traffic, Upstream,
+    is_default,
 };
 
 /// The configuration that all proxies of a gateway group share.
@@ -53,6 +54,41 @@ pub struct Gateway {
     /// Changes to the rendered Envoy resources.
     #[serde(skip_serializing_if = "is_default")]
     pub patches: Option<Patches>,
+}
+
+impl Gateway {
+    /// Returns the HTTP routes of all virtual hosts. A route occurs once for each of its hosts.
+    pub fn routes(&self) -> impl Iterator<Item = &Route> {
+        let hosts = self.route_tables.values().flat_map(|table| &table.hosts);
+        hosts.flat_map(|host| &host.routes).map(|route| &**route)
+    }
+
+    /// Returns the backends of all HTTP and TCP routes, with duplicates. Mirrors are not included.
+    pub fn backends(&self) -> impl Iterator<Item = &Backend> {
+        let http = self.routes().flat_map(|route| match &route.rule.action {
+            Action::Forward(forward) => &forward.backends[..],
+            Action::Redirect(_) => &[],
+        });
+        let chains = self.listeners.iter().flat_map(|listener| &listener.chains);
+        http.chain(chains.flat_map(|chain| match &chain.traffic {
+            Traffic::Tcp(route) => &route.backends[..],
+            Traffic::Http { .. } => &[],
+        }))
+    }
+
+    /// Returns the endpoints of a cluster, whether they are in the mesh or outside.
+    pub fn endpoints_of(&self, cluster: &str) -> Vec<&Endpoint> {
+        match self.clusters.get(cluster).map(|cluster| &cluster.upstream) {
+            Some(Upstream::External { endpoints, .. }) => endpoints
+                .iter()
+                .map(|external| &external.endpoint)
+                .collect(),
+            Some(Upstream::Mesh { .. }) | None => {
+                let in_mesh = self.endpoints.get(cluster).into_iter();
+                in_mesh.flat_map(|in_mesh| &in_mesh.endpoints).collect()
+            }
+        }
+    }
 }
 
 /// The settings that differ between the proxies of a gateway group.

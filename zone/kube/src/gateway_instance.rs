@@ -6,6 +6,7 @@
 //! observed state.
 
 mod apply;
+mod connections;
 mod controller;
 mod deployment;
 mod desired;

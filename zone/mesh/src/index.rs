@@ -34,6 +34,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
+use torii_proto::torii::status::v1::ServedGateway;
 use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
 use crate::model::{IndexedEgress, ProxyId, ZoneProxy};
@@ -296,6 +297,13 @@ impl Index {
     /// zone.
     pub fn view(&self, id: &ProxyId) -> Option<GatewayView> {
         self.meshes.get(&id.mesh)?.view(&id.name, &self.context)
+    }
+
+    /// Describes the MeshGateway that a builtin gateway serves, without building its view. Returns
+    /// `None` if none selects it.
+    pub fn served_gateway(&self, id: &ProxyId) -> Option<ServedGateway> {
+        let group = self.meshes.get(&id.mesh)?.group_of(&id.name)?;
+        group.served_gateway()
     }
 
     /// Returns the view of any other mesh proxy, or `None` if `id` is a builtin gateway or is not

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
+use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::{AttachmentPoint, Policy, PolicyKind};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_vip::ActiveVipCidrs;
@@ -46,6 +47,8 @@ pub struct GatewayGroupView {
     pub listeners: Vec<ListenerView>,
     /// Policies that select the proxies.
     pub(crate) policies: PolicySet,
+    /// All TrafficPermissions of the mesh, if it has mTLS.
+    pub(crate) permissions: PolicySet,
     /// PEM certificates of the mesh's CA, or `None` if mTLS is disabled or the CA is missing.
     pub ca: Option<Arc<SecretData>>,
     /// CA certificates of all meshes with mTLS, with this mesh last. Set only if there is a
@@ -58,6 +61,17 @@ impl GatewayGroupView {
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
         const { assert_applies_to::<K>(AttachmentPoint::Gateway) };
         self.policies.of_kind()
+    }
+
+    /// Returns the TrafficPermissions that the sidecars of the backends enforce, sorted by name.
+    /// There are none without mTLS.
+    pub fn permissions(&self) -> impl Iterator<Item = &Policy<TrafficPermission>> + Clone {
+        self.permissions.of_kind()
+    }
+
+    /// Returns whether [`Self::permissions`] is certain to be the same in both views.
+    pub fn has_same_permissions(&self, other: &Self) -> bool {
+        self.permissions.ptr_eq(&other.permissions)
     }
 }
 

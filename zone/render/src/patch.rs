@@ -8,6 +8,7 @@ mod effect;
 mod filter;
 mod order;
 mod references;
+mod removed;
 mod resource;
 mod virtual_host;
 
@@ -17,6 +18,7 @@ use crate::resource::{TypeUrl, XdsSnapshot};
 
 use edit::SnapshotEditor;
 use effect::Effect;
+pub(crate) use removed::report_removed;
 
 /// Applies the patches to `snapshot`, and reports those that fail or have no effect.
 pub(crate) fn apply(snapshot: &mut XdsSnapshot, patches: &Patches, report: &mut Diagnostics) {

@@ -35,6 +35,11 @@ pub struct GroupRenderer {
 }
 
 impl GroupRenderer {
+    /// Returns the IR of the last render.
+    pub fn gateway(&self) -> Option<&torii_ir::Gateway> {
+        self.last.as_ref().map(|last| &last.translation.gateway)
+    }
+
     /// Renders the resources shared by the proxies of a group.
     pub fn render(&mut self, view: &Arc<GatewayGroupView>) -> Arc<SharedResources> {
         if let Some(last) = self

@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
+use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::{
     AuthenticatedRequest, Problem, Routes, admin::maintenance, inspect::proxy_query, title,
@@ -21,6 +22,7 @@ use torii_api_types::status::Status;
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_reconcile::ReconcileStatus;
+use torii_resource::meta::label;
 use torii_resource::{Mode, Revision};
 use torii_runtime::{Shutdown, ShutdownReason, clock};
 use torii_store::{Outcome, Store};
@@ -254,7 +256,18 @@ impl ZoneRouteState {
         }
     }
 
+    /// Updates the problem gauges.
+    pub(crate) fn record_metrics(&self) {
+        problems::record_metrics(&self.status(None));
+    }
+
     fn status(&self, caller: Option<ExpiringCredential>) -> Status {
+        let processed = self.queries.engine.progress().borrow().local_revision;
+        let view = self.store.view();
+        // Gateways in other zones may serve what comes from the global control plane.
+        let declared = problems::gateway_resources(&view).filter(|resource| {
+            resource.label(label::ORIGIN) == Some("zone") && resource.modified.revision <= processed
+        });
         let zone = self.reported_zone();
         let credentials = self.expiring_credentials(caller, zone.token);
         let (expirations, mut problems) = expiry::report(&credentials, clock::now());
@@ -270,13 +283,14 @@ impl ZoneRouteState {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: zone.cluster_id.clone(),
             epoch: zone.epoch,
-            revision: self.store.view().revision().0,
+            revision: view.revision().0,
             nodes: Vec::new(),
             zones: vec![zone],
             warnings: Vec::new(),
             problems,
             expirations,
         }
+        .evaluate(declared)
     }
 }
 

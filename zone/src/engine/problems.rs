@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_ir::Diagnostic;
 use torii_mesh::{PortConflict, ProxyId, ShadowedGateway};
-use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_proto::torii::status::v1::{Category, Problem, Severity};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Mesh;
 
@@ -33,7 +33,7 @@ pub(crate) fn problem(
 }
 
 /// Sources of problems other than rendering errors.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProblemSources {
     /// Resources that cannot be decoded or whose kind has no effect.
     pub(crate) unused: Vec<torii_mesh::UnusedResource>,
@@ -47,6 +47,8 @@ pub(crate) struct ProblemSources {
     pub(crate) missing_meshes: Vec<ProxyId>,
     /// Services with unhealthy endpoints.
     pub(crate) degraded_services: Vec<DegradedService>,
+    /// Route backends whose endpoints are all unhealthy.
+    pub(crate) failing_backends: Vec<Problem>,
 }
 
 impl ProblemSources {
@@ -71,6 +73,7 @@ impl ProblemSources {
             .chain(shadowed)
             .chain(self.port_conflicts.iter().map(port_conflict))
             .chain(self.degraded_services.iter().map(DegradedService::problem))
+            .chain(self.failing_backends.iter().cloned())
             .chain(errors.problems())
             .collect();
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
@@ -132,6 +135,7 @@ struct ErrorKey {
     field: String,
     reason: String,
     severity: Severity,
+    category: Category,
 }
 
 impl From<&Diagnostic> for ErrorKey {
@@ -141,6 +145,7 @@ impl From<&Diagnostic> for ErrorKey {
             field: error.field.clone(),
             reason: error.reason.clone(),
             severity: error.severity,
+            category: error.category,
         }
     }
 }
@@ -186,6 +191,7 @@ impl ConfigErrors {
             Problem {
                 proxy: first.unwrap_or_default(),
                 other_proxies: u32::try_from(others).unwrap_or(u32::MAX),
+                category: error.category.into(),
                 ..problem(
                     &error.resource,
                     error.severity,

@@ -57,8 +57,6 @@ pub(super) struct SidecarJob {
 #[derive(Debug)]
 pub(super) struct RenderedProxy {
     pub(super) id: ProxyId,
-    /// Whether it is a gateway that no MeshGateway selects.
-    pub(super) idle: bool,
     pub(super) rendered: Rendered,
     pub(super) renderer: PerProxyRenderer,
 }
@@ -99,6 +97,12 @@ impl GroupRenderers {
         all
     }
 
+    /// Returns the IR that a group's connected members were last rendered from.
+    pub(super) fn gateway(&self, view: &GatewayGroupView) -> Option<&torii_ir::Gateway> {
+        let key = (view.upstreams.mesh.name.clone(), view.name.clone());
+        self.groups.get(&key)?.renderer.gateway()
+    }
+
     /// Drops the state of groups for which `live` returns false.
     pub(super) fn retain(&mut self, live: impl Fn(&str, &str) -> bool) {
         self.groups.retain(|(mesh, name), _| live(mesh, name));
@@ -129,7 +133,6 @@ impl GroupRenderers {
 impl GroupJob {
     fn run(mut self) -> (GroupKey, GroupState, Vec<RenderedProxy>) {
         let shared = self.state.renderer.render(&self.group_view);
-        let idle = self.group_view.gateway.is_none();
         let members = self.members.into_iter();
         let GroupState {
             ecds_routes,
@@ -147,7 +150,6 @@ impl GroupJob {
             RenderedProxy {
                 rendered,
                 id: proxy_input.proxy.id.clone(),
-                idle,
                 renderer,
             }
         });
@@ -186,7 +188,6 @@ impl SidecarJob {
         } = self;
         RenderedProxy {
             id: view.proxy.id.clone(),
-            idle: false,
             rendered: renderer
                 .sidecar()
                 .with_interner(interner)

@@ -1,28 +1,26 @@
 //! The status that the engine publishes: expected proxies and current problems.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_mesh::ProxyId;
-use torii_proto::torii::status::v1::Problem;
+use torii_proto::torii::status::v1::{Problem, ServedGateway};
 use torii_store::View;
 
 use super::Engine;
 use super::render::RenderedProxy;
 use crate::engine::problems::ProblemSources;
-use crate::health::endpoint_health::{DegradedService, degraded_services};
+use crate::health::endpoint_health::{DegradedService, degraded_services, failing_backends};
 use crate::metrics;
 use crate::storage::replica;
 
 /// The expected proxies and the problems with their configuration.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct EngineStatus {
-    /// All builtin gateway Dataplanes, connected or not.
-    pub(crate) gateways: BTreeSet<ProxyId>,
+    /// All builtin gateway Dataplanes, connected or not, each with the MeshGateway that selects it.
+    pub(crate) gateways: BTreeMap<ProxyId, Option<Arc<ServedGateway>>>,
     /// Other proxies that have been rendered or have self-registered.
     pub(crate) sidecars: BTreeSet<ProxyId>,
-    /// Connected gateways that no MeshGateway selects.
-    pub(crate) idle_gateways: BTreeSet<ProxyId>,
     /// Resources that are not served as written.
     pub(crate) problems: Vec<Problem>,
 }
@@ -37,18 +35,9 @@ impl Engine {
         }
         self.status.send_if_modified(|status| {
             let mut changed = false;
-            for RenderedProxy { id, idle, .. } in results {
-                if !status.gateways.contains(id) && !status.sidecars.contains(id) {
+            for RenderedProxy { id, .. } in results {
+                if !status.gateways.contains_key(id) && !status.sidecars.contains(id) {
                     Arc::make_mut(status).sidecars.insert(id.clone());
-                    changed = true;
-                }
-                if status.idle_gateways.contains(id) != *idle {
-                    let idle_gateways = &mut Arc::make_mut(status).idle_gateways;
-                    if *idle {
-                        idle_gateways.insert(id.clone());
-                    } else {
-                        idle_gateways.remove(id);
-                    }
                     changed = true;
                 }
             }
@@ -74,6 +63,7 @@ impl Engine {
                 .port_conflicts(|id| self.snapshots.is_connected(id)),
             ca_errors,
             missing_meshes: self.proxies_without_mesh(),
+            failing_backends: self.failing_backends(&degraded),
             degraded_services: degraded,
         };
         if !errors_changed && sources == self.problems {
@@ -88,7 +78,6 @@ impl Engine {
                 .sum(),
         );
         let problems = self.problems.list(&self.config_errors);
-        metrics::set_problems(&problems);
         self.status.send_if_modified(|status| {
             let changed = status.problems != problems;
             if changed {
@@ -96,6 +85,19 @@ impl Engine {
             }
             changed
         });
+    }
+
+    /// Returns a problem for each route backend whose endpoints all fail.
+    fn failing_backends(&self, degraded: &[DegradedService]) -> Vec<Problem> {
+        if degraded.is_empty() {
+            return Vec::new();
+        }
+        let status = self.status.borrow();
+        let connected = status.gateways.keys();
+        let gateways = connected
+            .filter(|id| self.snapshots.is_connected(id))
+            .filter_map(|id| Some((id, self.groups.gateway(&self.index.view(id)?.group)?)));
+        failing_backends(degraded, gateways)
     }
 
     /// Returns the first connected proxy of each missing Mesh.
@@ -135,31 +137,37 @@ impl Engine {
         self.status.send_if_modified(|status| {
             let is_sidecar = |id: &ProxyId| status.sidecars.contains(id);
             let dropped = removed.iter().filter(|id| {
-                status.gateways.contains(id) || is_sidecar(id) && !index.has_sidecar(id)
+                status.gateways.contains_key(id) || is_sidecar(id) && !index.has_sidecar(id)
             });
             let dropped: Vec<_> = dropped.collect();
-            let is_expected_gateway =
-                |id: &&ProxyId| status.gateways.contains(id) && !is_sidecar(id);
             let added: Vec<_> = affected
                 .iter()
-                .filter(|id| !is_expected_gateway(id))
+                .map(|id| (id, index.served_gateway(id)))
+                .filter(|(id, served)| {
+                    let known = status.gateways.get(id).map(Option::as_deref);
+                    known != Some(served.as_ref()) || is_sidecar(id)
+                })
                 .collect();
             if dropped.is_empty() && added.is_empty() {
                 return false;
             }
             // Notify while holding the status lock, so that readers see the updated sets.
-            snapshots.mark_changed(dropped.iter().chain(&added).copied());
+            snapshots.mark_changed(
+                dropped
+                    .iter()
+                    .copied()
+                    .chain(added.iter().map(|(id, _)| *id)),
+            );
             let status = Arc::make_mut(status);
             for id in dropped {
                 status.gateways.remove(id);
-                status.idle_gateways.remove(id);
             }
             status
                 .sidecars
                 .retain(|id| !removed.contains(id) || index.has_sidecar(id));
-            for id in added {
+            for (id, served) in added {
                 status.sidecars.remove(id);
-                status.gateways.insert(id.clone());
+                status.gateways.insert(id.clone(), served.map(Arc::new));
             }
             true
         });

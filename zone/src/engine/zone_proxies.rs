@@ -22,7 +22,6 @@ impl Engine {
         let ingress = ingress.map(|view| render_ingress(&view, tunnel));
         Some(RenderedProxy {
             id: id.clone(),
-            idle: false,
             rendered: ingress.or_else(|| self.render_egress_proxy(id, store_view))?,
             renderer: PerProxyRenderer::default(),
         })

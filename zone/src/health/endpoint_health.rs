@@ -1,12 +1,14 @@
 //! Passive endpoint health, derived from Envoy's load reports and shown by `torii status` and
 //! `torii explain`.
 
+mod backend;
 mod endpoint;
 mod explain;
 mod lrs;
 mod service;
 mod tracker;
 
+pub(crate) use backend::failing_backends;
 pub(crate) use explain::{add_health, add_outbound_health};
 pub(crate) use lrs::LrsService;
 pub(crate) use service::{DegradedService, degraded_services};

@@ -12,7 +12,9 @@ use torii_ads::ProxyStatusTable;
 use torii_api_types::status::{ProxyState, at_revision};
 use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::ProxyReport;
+use torii_resource::kinds::Dataplane;
 use torii_runtime::clock;
+use torii_store::Store;
 
 use crate::engine::EngineStatus;
 use crate::engine::snapshot_cache::SnapshotCache;
@@ -26,6 +28,7 @@ const MAX_TOMBSTONES: usize = 1_024;
 /// The proxy inventory. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct ProxyInventory {
+    store: Store,
     engine_status: watch::Receiver<Arc<EngineStatus>>,
     snapshots: SnapshotCache,
     status_table: ProxyStatusTable,
@@ -70,11 +73,13 @@ struct InventoryEntry {
 impl ProxyInventory {
     /// Creates an empty inventory.
     pub(crate) fn new(
+        store: Store,
         engine_status: watch::Receiver<Arc<EngineStatus>>,
         snapshots: SnapshotCache,
         status_table: ProxyStatusTable,
     ) -> Self {
         Self {
+            store,
             engine_status,
             snapshots,
             status_table,
@@ -140,16 +145,20 @@ impl ProxyInventory {
 
     fn build_report(&self, id: &ProxyId, engine_status: &EngineStatus) -> Option<ProxyReport> {
         let status = self.status_table.get(id);
-        if !engine_status.gateways.contains(id) && !engine_status.sidecars.contains(id) {
+        if !engine_status.gateways.contains_key(id) && !engine_status.sidecars.contains(id) {
             if status.is_some_and(|status| !status.connected) {
                 self.status_table.remove(id);
             }
             return None;
         }
+        let view = self.store.view();
+        let dataplane = view.get(&id.key()).filter(|_| !id.is_zone_proxy());
         let expected = ExpectedProxy {
+            networking: dataplane
+                .and_then(|resource| resource.decode::<Dataplane>().ok()?.networking),
             status,
             published: self.snapshots.published_revision(id),
-            idle: engine_status.idle_gateways.contains(id),
+            gateway: engine_status.gateways.get(id).cloned().flatten(),
         };
         // Omit revisions, so that the report of an in-sync proxy does not change with every new
         // revision.

@@ -2,10 +2,16 @@
 //!
 //! Only `torii_api_types::status` decides whether a report means that a revision is served.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use torii_ads::ProxyStatus;
 use torii_mesh::ProxyId;
-use torii_proto::torii::status::v1::{ProxyReport, Rejection};
+use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
+use torii_proto::torii::status::v1::{ProxyReport, ProxyType, Rejection, ServedGateway, TagSet};
 use torii_resource::Revision;
+use torii_resource::tags::{SERVICE, Tags};
 
 /// The known state of an expected proxy.
 #[derive(Debug, Default)]
@@ -14,14 +20,29 @@ pub(crate) struct ExpectedProxy {
     pub(crate) status: Option<ProxyStatus>,
     /// Revision of its latest published snapshot.
     pub(crate) published: Option<Revision>,
-    /// Whether it is a gateway that no MeshGateway selects.
-    pub(crate) idle: bool,
+    /// `networking` of its Dataplane. `None` for an ingress or egress.
+    pub(crate) networking: Option<Networking>,
+    /// The MeshGateway that it serves.
+    pub(crate) gateway: Option<Arc<ServedGateway>>,
 }
 
 /// Builds the report of an expected proxy.
 pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
-    let reason = not_serving_reason(&expected);
+    let proxy_type = proxy_type(id, expected.networking.as_ref());
+    let reason = not_serving_reason(&expected, proxy_type);
     let status = expected.status.unwrap_or_default();
+    let networking = expected.networking.unwrap_or_default();
+    let inbounds = networking.inbound.into_iter().map(|inbound| inbound.tags);
+    let tag_sets: Vec<Tags> = inbounds
+        .chain(networking.gateway.map(|gateway| gateway.tags))
+        .collect();
+    let services: BTreeSet<&String> = tag_sets
+        .iter()
+        .filter_map(|tags| tags.get(SERVICE))
+        .collect();
+    let needs_tags = proxy_type == ProxyType::BuiltinGateway
+        || !reason.is_empty()
+        || !status.rejections.is_empty();
     // A snapshot that is published but not yet sent counts as pending, because it is not ACKed and
     // may fix an earlier NACK. A NACKed revision is never ACKed, so it does not count as pending.
     let behind = expected.published.is_none_or(|published| {
@@ -30,6 +51,12 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
     });
     ProxyReport {
         id: id.to_string(),
+        r#type: proxy_type.into(),
+        services: services.into_iter().cloned().collect(),
+        tags: (tag_sets.into_iter().filter(|_| needs_tags))
+            .map(|tags| TagSet { tags })
+            .collect(),
+        gateway: expected.gateway.as_deref().cloned(),
         connected: status.connected,
         sent: status.sent.0,
         acknowledged: status.acknowledged.0,
@@ -53,8 +80,19 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
     }
 }
 
+fn proxy_type(id: &ProxyId, networking: Option<&Networking>) -> ProxyType {
+    let gateway = networking.and_then(|networking| networking.gateway.as_ref());
+    match gateway.map(|gateway| gateway.r#type()) {
+        Some(GatewayType::Builtin) => ProxyType::BuiltinGateway,
+        Some(GatewayType::Delegated) => ProxyType::DelegatedGateway,
+        None if id.is_ingress() => ProxyType::Ingress,
+        None if id.is_egress() => ProxyType::Egress,
+        None => ProxyType::Sidecar,
+    }
+}
+
 /// Returns why the proxy is not serving, or an empty string.
-fn not_serving_reason(expected: &ExpectedProxy) -> String {
+fn not_serving_reason(expected: &ExpectedProxy, proxy_type: ProxyType) -> String {
     let Some(status) = &expected.status else {
         return "has not connected since the zone control plane started".to_owned();
     };
@@ -65,7 +103,7 @@ fn not_serving_reason(expected: &ExpectedProxy) -> String {
     if status.unresponsive {
         return "Envoy has not responded for several seconds".to_owned();
     }
-    if expected.idle {
+    if proxy_type == ProxyType::BuiltinGateway && expected.gateway.is_none() {
         return "no MeshGateway selects this proxy, so it has no listeners".to_owned();
     }
     String::new()

@@ -229,7 +229,8 @@ impl Translator {
             || previous.upstreams.local_addresses != view.upstreams.local_addresses
             || previous.upstreams.hosts != view.upstreams.hosts
             || previous.upstreams.secrets != view.upstreams.secrets
-            || previous.upstreams.externals != view.upstreams.externals;
+            || previous.upstreams.externals != view.upstreams.externals
+            || !previous.has_same_permissions(view);
         let local = difference(&previous.upstreams.services, &view.upstreams.services);
         let remote = difference(
             &previous.upstreams.remote_services,
@@ -265,16 +266,13 @@ impl Translator {
 
     fn report_cached_diagnostics(&self, report: &mut Diagnostics) {
         self.clusters.report(report);
-        let without_endpoints = self
-            .clusters
-            .any_without_endpoints()
-            .then_some(&self.clusters);
+        let unusable = self.clusters.any_unusable().then_some(&self.clusters);
         for (name, table) in &self.route_tables {
-            table.report(name, without_endpoints, report);
+            table.report(name, unusable, report);
         }
-        if let Some(clusters) = without_endpoints {
+        if let Some(clusters) = unusable {
             for (name, route) in &self.tcp_routes {
-                route.report_no_endpoints(name, clusters, report);
+                route.report_unusable(name, clusters, report);
             }
         }
     }

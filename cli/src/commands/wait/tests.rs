@@ -1,351 +1,335 @@
-//! Tests each row of the exit code table in decision 008 that depends on propagation. Exit code 1
-//! occurs before waiting and is covered by `cli/tests/e2e/bad_input.rs`.
+//! Tests the rows of the exit code table in `docs/reference/exit-codes.md` that depend on the status.
+//! Exit code 1 occurs before waiting and is covered by `cli/tests/e2e/bad_input.rs`.
 
-use std::time::Duration;
-
-use torii_api_types::status::ReportedRejection;
-
+use torii_api_types::status::{
+    ProblemCategory, ReportedGateway, ReportedListener, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, Severity,
+};
+use torii_client::DocumentOutcome;
 use torii_client::context::ControlPlaneTarget;
+use torii_resource::format::universal;
+use torii_resource::tags::{SERVICE, Tags};
 use torii_testing::stub_server::{StubReply, StubServer};
 
 use super::*;
 
-fn proxy(id: &str, state: ProxyState) -> ReportedProxy {
+/// Selects the first of the two listeners of `edge`.
+const ROUTE: &str = "{type: MeshGatewayRoute, name: shop, selectors: [{match: {kuma.io/service: edge, listener: '0'}}],
+    conf: {tcp: {rules: [{backends: [{destination: {kuma.io/service: shop}}]}]}}}";
+const SECRET: &str = "{type: Secret, name: site-1, data: YQ==}";
+const PERMISSION: &str =
+    "{type: TrafficPermission, name: web, sources: [{match: {kuma.io/service: cart}}],
+    destinations: [{match: {kuma.io/service: web}}]}";
+
+fn tags(service: &str) -> Tags {
+    Tags::from([(SERVICE.to_owned(), service.to_owned())])
+}
+
+/// Returns a gateway whose listener N has the Secret `site-N`.
+fn gateway(service: &str, name: &str, state: ProxyState) -> ReportedProxy {
+    let listener = |index: u8| {
+        let mut tags = tags(service);
+        tags.insert("listener".to_owned(), index.to_string());
+        let secrets = vec![format!("site-{index}")];
+        ReportedListener { tags, secrets }
+    };
+    ReportedProxy {
+        r#type: ReportedProxyType::BuiltinGateway,
+        gateway: Some(ReportedGateway {
+            name: service.to_owned(),
+            listeners: vec![listener(0), listener(1)],
+        }),
+        ..sidecar(service, &format!("default/{name}"), state)
+    }
+}
+
+fn sidecar(service: &str, id: &str, state: ProxyState) -> ReportedProxy {
     ReportedProxy {
         id: id.to_owned(),
         state,
+        tags: vec![tags(service)],
         sent: 42,
         acknowledged: 41,
         ..ReportedProxy::default()
     }
 }
 
-fn zone(name: &str, connected: bool, revision: u64, proxies: Vec<ReportedProxy>) -> ReportedZone {
+/// Returns a zone with a working gateway of `edge`.
+fn east() -> ReportedZone {
     ReportedZone {
-        name: name.to_owned(),
-        connected: Some(connected),
+        name: "east".to_owned(),
+        connected: Some(true),
         kind: "torii".to_owned(),
         epoch: 1,
-        revision,
-        proxies,
+        revision: 42,
+        proxies: vec![gateway("edge", "a", ProxyState::Acknowledged)],
         ..ReportedZone::default()
     }
 }
 
-fn problem(severity: Severity) -> ReportedProblem {
-    ReportedProblem {
-        severity,
-        resource: "MeshGateway default/edge".to_owned(),
-        field: "conf.listeners[0]".to_owned(),
-        reason: format!("{severity:?}"),
-        ..ReportedProblem::default()
-    }
-}
-
-fn with_problem(mut zone: ReportedZone, severity: Severity) -> ReportedZone {
-    zone.problems.push(problem(severity));
+fn with_proxy(proxy: ReportedProxy) -> ReportedZone {
+    let mut zone = east();
+    zone.proxies.push(proxy);
     zone
 }
 
-fn propagation(zones: Vec<ReportedZone>) -> PropagationStatus {
-    PropagationStatus {
-        revision: 42,
-        epoch: 1,
-        zones,
-        ..PropagationStatus::default()
+fn with_error(category: ProblemCategory, resource: &str, field: &str) -> ReportedZone {
+    let mut zone = east();
+    zone.problems.push(ReportedProblem {
+        severity: Severity::Error,
+        category,
+        resource: resource.to_owned(),
+        field: field.to_owned(),
+        ..ReportedProblem::default()
+    });
+    zone
+}
+
+fn west(connected: bool, kind: &str) -> ReportedZone {
+    ReportedZone {
+        name: "west".to_owned(),
+        connected: Some(connected),
+        kind: kind.to_owned(),
+        ..ReportedZone::default()
     }
 }
 
-fn outcome(before: Vec<ReportedZone>, after: Vec<ReportedZone>, goal: WaitGoal) -> WaitOutcome {
-    let timeout = DurationArg(Duration::from_secs(30));
-    let baseline = Baseline {
-        zones: before,
-        ..Baseline::default()
+/// Judges a write with this outcome that takes the zones from `before` to `after`.
+fn judge(
+    (yaml, outcome): (&str, &str),
+    before: &[ReportedZone],
+    after: &[ReportedZone],
+) -> WaitOutcome {
+    let status = |zones: &[ReportedZone]| {
+        let status = Status {
+            zones: zones.to_vec(),
+            ..Status::default()
+        };
+        status.evaluate([])
     };
-    WaitOutcome::evaluate(&propagation(after), &baseline, goal, timeout, false)
+    let resource = universal::parse(yaml, "test").unwrap().remove(0).resource;
+    let outcome = DocumentOutcome {
+        kind: resource.key.kind.to_string(),
+        mesh: resource.key.mesh.clone(),
+        name: resource.key.name.clone(),
+        outcome: outcome.to_owned(),
+        ..DocumentOutcome::default()
+    };
+    let scope = ResourceScope::from_parsed(&resource);
+    let target = WaitTarget::new(Baseline(status(before)), [scope], &[outcome]);
+    let propagation = PropagationStatus {
+        revision: 42,
+        epoch: 1,
+        zones: after.to_vec(),
+        ..PropagationStatus::default()
+    };
+    let timeout = DurationArg(Duration::from_secs(30));
+    target.evaluate(&propagation, &status(after), timeout)
 }
 
-fn served() -> ReportedZone {
-    let acknowledged = proxy("default/a", ProxyState::Acknowledged);
-    zone("east", true, 42, vec![acknowledged])
-}
-
-fn zone_with_state(state: ProxyState) -> ReportedZone {
-    let proxies = vec![
-        proxy("default/a", ProxyState::Acknowledged),
-        proxy("default/b", state),
-    ];
-    zone("east", true, 42, proxies)
+/// Returns whether an update fails in a zone that was in the same state before.
+fn fails_in(yaml: &str, zone: ReportedZone) -> bool {
+    let zones = [zone];
+    !judge((yaml, "updated"), &zones, &zones).errors.is_empty()
 }
 
 #[test]
-fn exit_codes_match_table() {
-    let idle = || {
-        let mut zone = served();
-        "no MeshGateway selects it".clone_into(&mut zone.proxies[0].reason);
-        zone
-    };
-    let west = |connected| zone("west", connected, 7, Vec::new());
-    let kuma = || ReportedZone {
-        kind: "kuma".to_owned(),
-        ..west(true)
-    };
-    let serve = WaitGoal::Serve;
-    let unhealthy = |severity| {
-        let mut zone = with_problem(served(), severity);
-        "10.0.0.1:80 is unreachable".clone_into(&mut zone.problems[0].reason);
-        zone
-    };
-    // Each row: description, zones before, zones after, goal, exit code, expected message fragment.
+fn only_selected_proxies_are_judged() {
+    use ProxyState::{Disconnected, Pending, Rejected};
     let rows = [
+        (ROUTE, gateway("edge", "b", Disconnected), true),
+        (ROUTE, gateway("edge", "b", Rejected), true),
+        (ROUTE, gateway("edge", "b", Pending), true),
+        (ROUTE, gateway("internal", "b", Disconnected), false),
+        (ROUTE, gateway("internal", "b", Rejected), false),
+        (ROUTE, sidecar("web", "default/web", Disconnected), false),
+        (ROUTE, sidecar("edge", "other/web", Disconnected), false),
+        (SECRET, gateway("edge", "b", Disconnected), true),
         (
-            "all gateways acknowledged",
-            vec![],
-            vec![served()],
-            serve,
-            0,
-            "",
+            PERMISSION,
+            sidecar("web", "default/web", Disconnected),
+            true,
         ),
         (
-            "a zone was already disconnected",
-            vec![west(false)],
-            vec![served(), west(false)],
-            serve,
-            0,
-            "skipped",
+            PERMISSION,
+            sidecar("cart", "default/cart", Disconnected),
+            false,
         ),
-        (
-            "a Kuma zone",
-            vec![kuma()],
-            vec![served(), kuma()],
-            serve,
-            0,
-            "does not report gateway status",
-        ),
-        (
-            "a new problem",
-            vec![served()],
-            vec![with_problem(served(), Severity::Degraded)],
-            serve,
-            0,
-            "Degraded",
-        ),
-        (
-            "one of several endpoints of a service is unreachable",
-            vec![served()],
-            vec![unhealthy(Severity::Degraded)],
-            serve,
-            0,
-            "is unreachable",
-        ),
-        (
-            "a known problem",
-            vec![with_problem(served(), Severity::Degraded)],
-            vec![with_problem(served(), Severity::Degraded)],
-            serve,
-            0,
-            "",
-        ),
-        (
-            "a removal leaves nothing to serve",
-            vec![served()],
-            vec![idle()],
-            WaitGoal::Remove,
-            0,
-            "idle",
-        ),
-        (
-            "a listener is omitted because its last route was deleted",
-            vec![served()],
-            vec![with_problem(served(), Severity::Outage)],
-            WaitGoal::Remove,
-            0,
-            "Outage",
-        ),
-        (
-            "an Envoy rejects",
-            vec![],
-            vec![zone_with_state(ProxyState::Rejected)],
-            serve,
-            3,
-            "is rejected",
-        ),
-        (
-            "a gateway is disconnected",
-            vec![],
-            vec![zone_with_state(ProxyState::Disconnected)],
-            serve,
-            3,
-            "disconnected",
-        ),
-        (
-            "a gateway is late",
-            vec![],
-            vec![zone_with_state(ProxyState::Pending)],
-            serve,
-            3,
-            "is pending after 30s",
-        ),
-        (
-            "a zone is late",
-            vec![],
-            vec![zone("east", true, 41, served().proxies)],
-            serve,
-            3,
-            "is at revision 41",
-        ),
-        (
-            "a zone disconnects during the wait",
-            vec![west(true)],
-            vec![served(), west(false)],
-            serve,
-            3,
-            "disconnected during the wait",
-        ),
-        (
-            "a listener is omitted",
-            vec![],
-            vec![with_problem(served(), Severity::Outage)],
-            serve,
-            3,
-            "Outage",
-        ),
-        (
-            "a listener was already omitted",
-            vec![with_problem(served(), Severity::Outage)],
-            vec![with_problem(served(), Severity::Outage)],
-            serve,
-            3,
-            "Outage",
-        ),
-        (
-            "all endpoints of a service are unreachable",
-            vec![unhealthy(Severity::Outage)],
-            vec![unhealthy(Severity::Outage)],
-            serve,
-            3,
-            "is unreachable",
-        ),
-        (
-            "only a Kuma zone",
-            vec![],
-            vec![kuma()],
-            serve,
-            3,
-            "no gateway serves",
-        ),
-        ("no zone", vec![], vec![], serve, 3, "no gateway serves"),
-        (
-            "no gateway",
-            vec![],
-            vec![zone("west", true, 42, vec![])],
-            serve,
-            3,
-            "no gateway serves",
-        ),
-        (
-            "no MeshGateway selects the gateway",
-            vec![],
-            vec![idle()],
-            serve,
-            3,
-            "no gateway serves",
-        ),
+        (PERMISSION, sidecar("web", "other/web", Disconnected), false),
     ];
-    for (case, before, after, goal, code, expected) in rows {
-        let outcome = outcome(before, after, goal);
-        let failed = !outcome.failures.is_empty();
-        assert_eq!(if failed { 3 } else { 0 }, code, "{case}: {outcome:?}");
-        let lines = if failed {
-            &outcome.failures
-        } else {
-            &outcome.warnings
-        };
-        assert!(lines.join("\n").contains(expected), "{case}: {outcome:?}");
-        assert!(
-            failed || !expected.is_empty() || lines.is_empty(),
-            "{case}: {outcome:?}"
+    for (yaml, proxy, fails) in rows {
+        assert_eq!(
+            fails_in(yaml, with_proxy(proxy.clone())),
+            fails,
+            "{yaml}: {proxy:?}"
         );
     }
 }
 
 #[test]
-fn success_message_lists_only_serving_proxies() {
-    let text = |after| outcome(vec![], after, WaitGoal::Serve).success_message(42);
+fn unchanged_policy_does_not_need_lost_sidecar() {
+    let zones = [with_proxy(sidecar(
+        "web",
+        "default/web",
+        ProxyState::Disconnected,
+    ))];
+    assert_eq!(judge((PERMISSION, "unchanged"), &zones, &zones).errors, []);
+}
+
+#[test]
+fn unselected_proxy_that_rejects_the_change_fails() {
+    let zone = |state| [with_proxy(sidecar("cart", "default/cart", state))];
+    let (before, after) = (zone(ProxyState::Acknowledged), zone(ProxyState::Rejected));
     assert_eq!(
-        text(vec![served()]),
-        "revision 42 is served by: east default/a\n"
+        judge((PERMISSION, "updated"), &before, &after).errors.len(),
+        1
     );
-    let message = text(vec![zone_with_state(ProxyState::Disconnected)]);
-    assert!(!message.contains("default/b"), "{message}");
 }
 
 #[test]
-fn unreported_revision_is_not_served() {
-    let waited = WaitResult {
-        revision: 42,
-        timeout: DurationArg(Duration::from_secs(30)),
-        color: false,
-        baseline: Baseline::default(),
-        new_problems: Vec::new(),
-        propagation: None,
-    };
-    let result = waited.finish(WaitGoal::Serve, false);
-    assert_eq!(result.unwrap_err().exit().code(), 3);
-}
-
-#[test]
-fn failures_describe_disconnected_and_rejected_proxies() {
-    let mut rejected = proxy("default/a", ProxyState::Rejected);
-    rejected.rejections.push(ReportedRejection {
-        type_url: "type.googleapis.com/envoy.config.route.v3.RouteConfiguration".to_owned(),
-        resources: vec!["edge-gateway:HTTP:8080".to_owned()],
-        message: "no such cluster".to_owned(),
-        revision: 42,
-    });
-    let mut disconnected = proxy("default/c", ProxyState::Disconnected);
-    disconnected.reason = "authentication failed: the token expired".to_owned();
-    let after = vec![
-        zone(
-            "east",
+fn existing_error_fails_only_changes_that_depend_on_it() {
+    use ProblemCategory::{Configuration, Traffic};
+    let (edge, backend) = ("MeshGateway default/edge", "conf.tcp.rules[0].backends[0]");
+    let rows = [
+        (
+            ROUTE,
+            Traffic,
+            "MeshGatewayRoute default/shop",
+            backend,
             true,
-            42,
-            vec![
-                rejected,
-                proxy("default/b", ProxyState::Pending),
-                disconnected,
-            ],
         ),
-        zone("north", true, 41, Vec::new()),
-        zone(
-            "west",
+        (
+            ROUTE,
+            Traffic,
+            "MeshGatewayRoute default/cart",
+            backend,
             false,
-            7,
-            vec![proxy("default/d", ProxyState::Unknown)],
+        ),
+        (ROUTE, Configuration, edge, "conf.listeners[0].tls", true),
+        (ROUTE, Configuration, edge, "conf.listeners[1].tls", false),
+        (
+            ROUTE,
+            Configuration,
+            "MeshGateway other/edge",
+            "conf.listeners[0]",
+            false,
+        ),
+        (ROUTE, Configuration, "Secret default/site-0", "", true),
+        (ROUTE, Configuration, "Secret default/site-1", "", false),
+        (ROUTE, Configuration, "Mesh default", "mtls", true),
+        (
+            ROUTE,
+            Configuration,
+            "Dataplane default/a",
+            "networking.address",
+            true,
+        ),
+        (SECRET, Configuration, "Secret default/site-1", "", true),
+        (
+            SECRET,
+            Configuration,
+            edge,
+            "conf.listeners[1].tls.certificates[0]",
+            true,
+        ),
+        (
+            SECRET,
+            Configuration,
+            edge,
+            "conf.listeners[0].tls.certificates[0]",
+            false,
         ),
     ];
-    let outcome = outcome(Vec::new(), after, WaitGoal::Serve);
-    insta::assert_snapshot!(outcome.failures.join("\n"), @r"
-    rejected: zone east, default/a: Envoy rejected RouteConfiguration edge-gateway:HTTP:8080 at revision 42: no such cluster
-    not served: zone east, default/b is pending after 30s (sent 42, acknowledged 41)
-    disconnected: zone east, default/c: authentication failed: the token expired
-    not served: zone north is at revision 41 after 30s
-    ");
-    assert_eq!(
-        outcome.warnings,
-        ["unknown: zone west is not connected; skipped"]
-    );
+    for (yaml, category, resource, field, fails) in rows {
+        let zone = with_error(category, resource, field);
+        assert_eq!(fails_in(yaml, zone), fails, "{yaml}: {resource} {field}");
+    }
 }
 
 #[test]
-fn new_problems_excludes_baseline() {
-    let baseline = Baseline {
-        problems: vec![problem(Severity::Degraded)],
-        ..Baseline::default()
+fn new_error_in_another_resource_fails_unless_route_is_deleted() {
+    let broken = [with_error(
+        ProblemCategory::Configuration,
+        "MeshGatewayRoute default/cart",
+        "conf",
+    )];
+    let outcome = |write| judge(write, &[east()], &broken);
+    assert_eq!(outcome((PERMISSION, "updated")).errors.len(), 1);
+    assert_eq!(outcome((PERMISSION, "deleted")).errors.len(), 1);
+    let deleted = outcome((ROUTE, "deleted"));
+    assert_eq!((deleted.errors.len(), deleted.warnings.len()), (0, 1));
+}
+
+#[test]
+fn route_without_gateway_fails_and_may_recover() {
+    let only_sidecar = ReportedZone {
+        proxies: vec![sidecar("web", "default/web", ProxyState::Acknowledged)],
+        ..east()
     };
-    let expired = problem(Severity::Notice);
-    let current = vec![problem(Severity::Degraded), expired.clone()];
-    assert_eq!(baseline.new_problems(current), [expired]);
+    for zones in [vec![only_sidecar], vec![west(true, "kuma")], Vec::new()] {
+        let outcome = judge((ROUTE, "created"), &zones, &zones);
+        assert!(
+            outcome.errors[0].reason.contains("no gateway serves"),
+            "{outcome:?}"
+        );
+        assert!(outcome.may_recover());
+    }
+}
+
+#[test]
+fn zone_state_decides_between_error_and_warning() {
+    let behind = ReportedZone {
+        revision: 41,
+        ..west(true, "torii")
+    };
+    let rows = [
+        (
+            west(false, "torii"),
+            west(false, "torii"),
+            "warning: zone west: is not connected; skipped",
+        ),
+        (
+            west(true, "kuma"),
+            west(true, "kuma"),
+            "warning: zone west: is a Kuma zone",
+        ),
+        (
+            west(true, "torii"),
+            west(false, "torii"),
+            "error: zone west: disconnected during the wait",
+        ),
+        (
+            behind.clone(),
+            behind,
+            "error: zone west: is at revision 41 after 30s",
+        ),
+    ];
+    for (before, after, expected) in rows {
+        let outcome = judge((ROUTE, "updated"), &[east(), before], &[east(), after]);
+        let problems = outcome.errors.iter().chain(&outcome.warnings);
+        let lines: Vec<_> = problems
+            .map(|problem| issue::line(problem, false))
+            .collect();
+        assert!(
+            matches!(&lines[..], [line] if line.starts_with(expected)),
+            "{lines:?}"
+        );
+    }
+}
+
+#[test]
+fn success_message_names_only_first_selected_proxies() {
+    let zones = [with_proxy(sidecar(
+        "web",
+        "default/web",
+        ProxyState::Acknowledged,
+    ))];
+    let served = judge((ROUTE, "updated"), &zones, &zones).served;
+    assert_eq!(
+        success_message(42, &served),
+        "revision 42 is served by: east default/a\n"
+    );
+    assert!(success_message(42, &vec![String::new(); 20]).ends_with(" and 12 more\n"));
 }
 
 /// For example, the token can expire during the wait.
@@ -361,9 +345,9 @@ async fn failed_watch_exits_with_not_served() {
         origin: None,
     });
     let timeout = DurationArg(Duration::from_secs(30));
-    let (baseline, terminal) = (Baseline::default(), Terminal::detect());
-    let waited = wait(&client.unwrap(), 42, baseline, timeout, terminal).await;
-    let result = waited.finish(WaitGoal::Serve, false);
+    let target = WaitTarget::deletion(Baseline::default(), Vec::new());
+    let waited = wait(&client.unwrap(), 42, &target, timeout, Terminal::detect()).await;
+    let result = waited.finish(false);
     assert_eq!(result.unwrap_err().exit().code(), 3);
 }
 

@@ -7,6 +7,7 @@ use super::*;
 fn proxy(id: &str, state: ProxyState, acknowledged: u64) -> ReportedProxy {
     ReportedProxy {
         id: id.to_owned(),
+        r#type: ReportedProxyType::BuiltinGateway,
         state,
         sent: 42,
         acknowledged,
@@ -21,7 +22,7 @@ fn zone(name: &str, connected: Option<bool>, proxies: Vec<ReportedProxy>) -> Rep
         connected,
         authenticated: true,
         kind: "torii".to_owned(),
-        version: "0.1.0".to_owned(),
+        version: "2.13.9-preview.torii-0.1.0".to_owned(),
         node: "global-2".to_owned(),
         revision: 42,
         proxies,
@@ -49,9 +50,10 @@ fn status() -> Status {
         resource: "MeshGatewayRoute default/edge-gateway-route".to_owned(),
         field: "conf.http.rules[0].backends[0]".to_owned(),
         reason: "service shop has no Dataplane in this zone, so requests get 503".to_owned(),
-        severity: Severity::Degraded,
+        severity: Severity::Error,
         other_proxies: 2,
         proxy: "default/gateway-east".to_owned(),
+        ..ReportedProblem::default()
     });
     let mut disconnected = proxy("default/gateway-east-2", ProxyState::Disconnected, 40);
     disconnected.reason = "connection lost".to_owned();
@@ -102,6 +104,7 @@ fn status() -> Status {
         ],
         ..Status::default()
     }
+    .evaluate([])
 }
 
 #[test]

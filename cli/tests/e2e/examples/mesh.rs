@@ -151,7 +151,7 @@ async fn check_permission_changes_apply_after_restart(
     runner: &ExampleRunner,
 ) {
     runner
-        .run("torii delete --mesh secure trafficpermission gateway-to-vault --wait")
+        .run("torii delete --mesh secure trafficpermission gateway-to-vault --wait; test $? = 3")
         .await;
     wait_until("requests are denied", DEADLINE, || async {
         let response = send_request(playground).await;

@@ -57,7 +57,7 @@ impl ReportedProxy {
 
     /// Returns when the proxy's state becomes final, in milliseconds since the Unix epoch, or
     /// `None` while a response is outstanding.
-    fn final_at(&self) -> Option<u64> {
+    pub fn final_at(&self) -> Option<u64> {
         match self.state {
             ProxyState::Acknowledged | ProxyState::Rejected => Some(0),
             ProxyState::Disconnected => Some(

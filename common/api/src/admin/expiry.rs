@@ -105,8 +105,8 @@ pub struct ExpiringCredential {
     pub remedy: String,
 }
 
-/// Returns the next expiry of each kind, and a problem for each credential that has expired or
-/// expires soon.
+/// Returns the next expiry of each kind, and a problem for each credential that is not valid now
+/// or expires soon.
 pub fn report(
     credentials: &[ExpiringCredential],
     now: Timestamp,
@@ -120,7 +120,7 @@ pub fn report(
         });
     let mut expiring: Vec<&ExpiringCredential> = credentials
         .iter()
-        .filter(|credential| credential.validity.expires_soon(now))
+        .filter(|credential| credential.validity.expires_soon(now) || credential.is_premature(now))
         .collect();
     expiring.sort_by_key(|credential| credential.validity.until);
     let problems = expiring
@@ -144,6 +144,15 @@ pub fn earliest_by_kind(
 }
 
 impl ExpiringCredential {
+    /// Returns whether this is a certificate whose validity period has not started.
+    fn is_premature(&self, now: Timestamp) -> bool {
+        let is_certificate = matches!(
+            self.kind,
+            CredentialKind::Certificate | CredentialKind::MeshCa
+        );
+        is_certificate && now < self.validity.from
+    }
+
     fn problem(&self, now: Timestamp) -> ReportedProblem {
         let Self {
             kind,
@@ -159,12 +168,18 @@ impl ExpiringCredential {
             seconds => format!("{seconds} s"),
         };
         let kind_name = kind.as_str();
-        let (severity, reason) = if validity.is_expired(now) {
+        let (severity, reason) = if self.is_premature(now) {
+            let reason = format!(
+                "the {kind_name} is not valid before {:.0}, so clients reject it: use one that is valid now",
+                validity.from
+            );
+            (Severity::Error, reason)
+        } else if validity.is_expired(now) {
             let reason = format!("the {kind_name} expired {time} ago: {remedy}");
-            (Severity::Degraded, reason)
+            (Severity::Error, reason)
         } else {
             let reason = format!("the {kind_name} expires in {time}: {remedy}");
-            (Severity::Notice, reason)
+            (Severity::Warning, reason)
         };
         ReportedProblem {
             resource: owner.clone(),
@@ -305,7 +320,7 @@ impl CertificateUsage {
     }
 
     fn from_resource(resource: &Resource) -> Self {
-        let mut validity = Validity::all_from_pem(&resource.spec).into_iter().min();
+        let mut validity = Validity::common_to_pem(&resource.spec);
         let mut secret_refs = Vec::new();
         let key = &resource.key;
         let secret_key = |source: &DataSource| match &source.r#type {
@@ -430,6 +445,20 @@ mod tests {
         // Deleting the gateway leaves the Secret unreferenced.
         assert!(certificates.update(&gateway("site").key, None));
         assert_eq!(certificates.in_use(), []);
+    }
+
+    #[test]
+    fn certificate_is_error_before_its_validity_starts() {
+        let mut certificates = Certificates::default();
+        for resource in [secret("site", 30), gateway("site")] {
+            certificates.update(&resource.key, Some(&resource));
+        }
+        let (_, problems) = report(&certificates.in_use(), at(-10));
+        assert!(problems[0].is_error(), "{problems:?}");
+        assert!(
+            problems[0].reason.contains("is not valid before 2027-01-1"),
+            "{problems:?}"
+        );
     }
 
     #[test]

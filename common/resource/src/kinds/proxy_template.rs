@@ -9,11 +9,18 @@ use torii_proto::kuma::mesh::v1alpha1::ProxyTemplate as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::proxy_policy;
+use crate::tags::{ANY, SERVICE};
 use crate::violation::Violations;
 
 /// The `ProxyTemplate` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct ProxyTemplate;
+
+impl ProxyTemplate {
+    /// The import for builtin gateways. Without it, a gateway gets no generated listeners, routes,
+    /// clusters, tracing or secrets.
+    pub const GATEWAY_PROFILE: &str = "gateway-proxy";
+}
 
 impl Kind for ProxyTemplate {
     type Spec = Spec;
@@ -31,6 +38,22 @@ impl Kind for ProxyTemplate {
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         validate_strict::check(spec)
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        let mut warnings = Violations::new();
+        let mut imports = spec.conf.iter().flat_map(|conf| &conf.imports);
+        let selects_any_service = spec.selectors.iter().any(|selector| {
+            let service = selector.r#match.get(SERVICE);
+            service.is_none_or(|service| service == ANY)
+        });
+        if selects_any_service && !imports.any(|import| import == Self::GATEWAY_PROFILE) {
+            warnings.add(
+                "conf.imports",
+                "lacks 'gateway-proxy', so every builtin gateway that the template selects loses its listeners: add that import, or select only sidecars",
+            );
+        }
+        warnings
     }
 }
 

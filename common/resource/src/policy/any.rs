@@ -19,6 +19,10 @@ pub trait AnyPolicy: Any + fmt::Debug + Send + Sync {
     /// Returns the rank with which the policy selects these tags, or `None` if it does not.
     fn selects(&self, tags: &Tags) -> Option<TagRank>;
 
+    /// Returns whether the policy changes the configuration of a sidecar that has an inbound with
+    /// these tags.
+    fn configures_sidecar(&self, tags: &Tags) -> bool;
+
     /// Returns whether `other` has the same kind, creation stamp and spec.
     fn is_equivalent(&self, other: &dyn AnyPolicy) -> bool;
 }
@@ -34,6 +38,16 @@ impl<K: PolicyKind> AnyPolicy for Policy<K> {
 
     fn selects(&self, tags: &Tags) -> Option<TagRank> {
         K::selects(&self.spec, tags)
+    }
+
+    fn configures_sidecar(&self, tags: &Tags) -> bool {
+        K::ATTACHMENT_POINTS.iter().any(|point| match point {
+            AttachmentPoint::Sidecar => K::selects_inbound(&self.spec, tags),
+            AttachmentPoint::Client => self.selects(tags).is_some(),
+            AttachmentPoint::Listener | AttachmentPoint::Gateway | AttachmentPoint::External => {
+                false
+            }
+        })
     }
 
     fn is_equivalent(&self, other: &dyn AnyPolicy) -> bool {

@@ -30,6 +30,11 @@ pub trait PolicyKind: Kind {
 
     /// Returns the rank with which a policy selects these tags, or `None` if it does not.
     fn selects(spec: &Self::Spec, tags: &Tags) -> Option<TagRank>;
+
+    /// Returns whether a policy configures an inbound with these tags.
+    fn selects_inbound(spec: &Self::Spec, tags: &Tags) -> bool {
+        Self::selects(spec, tags).is_some()
+    }
 }
 
 /// Returns whether kind `K` declares this attachment point.
@@ -73,6 +78,10 @@ macro_rules! connection_policy {
                 tags: &$crate::tags::Tags,
             ) -> Option<$crate::tags::TagRank> {
                 $crate::policy::first_match(&spec.sources, tags)
+            }
+
+            fn selects_inbound(spec: &Self::Spec, tags: &$crate::tags::Tags) -> bool {
+                $crate::policy::first_match(&spec.destinations, tags).is_some()
             }
         }
 

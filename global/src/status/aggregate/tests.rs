@@ -214,7 +214,7 @@ fn nack_is_reported_as_problem_until_ack() {
     };
     assert_eq!(
         problems(&aggregate),
-        [Severity::Degraded],
+        [Severity::Error],
         "the zone is missing resources"
     );
     assert!(!aggregate.record_ack("east", "Mesh"), "another type");
@@ -271,7 +271,7 @@ fn name_conflict_lists_both_addresses_until_retries_stop() {
     );
     assert_eq!(
         reported[0].severity,
-        Severity::Degraded,
+        Severity::Error,
         "the second zone receives no updates"
     );
     assert!(

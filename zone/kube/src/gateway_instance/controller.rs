@@ -18,8 +18,10 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::WatchStream;
 use torii_resource::Kind as _;
 use torii_resource::kinds::MeshGateway;
+use torii_resource::tags::SERVICE;
 use torii_runtime::{Backoff, Readiness};
 
+use super::connections::{LostConnections, ReadyInstance};
 use super::desired::{GatewaySettings, ObservedInstance};
 use super::duplicates::InstancesByGateway;
 use super::gateway::GatewayPorts;
@@ -41,6 +43,9 @@ const MAX_CONCURRENT_RECONCILES: u16 = 16;
 /// Initial and maximum backoff after a failed reconcile.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// How often ready pods are compared with connected proxies. The zone has no watch for its status.
+const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Clients and settings of the MeshGatewayInstance controller.
 #[derive(Clone)]
@@ -77,6 +82,7 @@ struct Reconciler {
     deployments: Store<ObservedDeployment>,
     zone: Receiver<ZoneView>,
     duplicates: Mutex<InstancesByGateway>,
+    connections: Mutex<LostConnections>,
     /// State of each instance, except while it is being reconciled.
     records: Mutex<HashMap<NamespacedName, InstanceRecord>>,
     /// Instances that wait for a reconcile. `Controller` does not expose its queue to metrics.
@@ -110,6 +116,7 @@ pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send
         deployments,
         zone: zone.subscribe(),
         duplicates: Mutex::default(),
+        connections: Mutex::default(),
         records: Mutex::default(),
         queued: Mutex::default(),
     });
@@ -128,11 +135,17 @@ pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send
     let this = shared();
     let zone_changes = WatchStream::from_changes(zone.subscribe())
         .flat_map(move |_| stream::iter(this.enqueue_matching(|_| true)));
+    let connection_changes = stream::unfold(shared(), |this| async {
+        tokio::time::sleep(CONNECTION_CHECK_INTERVAL).await;
+        let changed = this.check_connections().await;
+        Some((stream::iter(changed), this))
+    });
 
     let controller = Controller::for_stream(instance_changes.map(Ok), reconciler.instances.clone())
         .owns_stream(shared().enqueue_owners(service_changes))
         .owns_stream(shared().enqueue_owners(deployment_changes))
         .reconcile_on(stream::select(namespace_changes, zone_changes))
+        .reconcile_on(connection_changes.flatten())
         .with_config(controller::Config::default().concurrency(MAX_CONCURRENT_RECONCILES))
         .run(
             |instance, reconciler| async move { Box::pin(reconciler.reconcile(instance)).await },
@@ -232,6 +245,32 @@ impl Reconciler {
         affected
     }
 
+    /// Compares ready pods with connected proxies, and returns the instances to reconcile.
+    async fn check_connections(&self) -> Vec<ObjectRef<GatewayInstance>> {
+        if self.instances.is_empty() {
+            return Vec::new();
+        }
+        // A zone that does not respond has no proxies either.
+        let status = self.context.zone.status().await.unwrap_or_default();
+        let instances = self.instances.state().into_iter().filter_map(|instance| {
+            let ready = owned_by(&self.deployments, &instance)?
+                .status
+                .ready_replicas?;
+            Some(ReadyInstance {
+                id: namespaced_name(&*instance),
+                service: instance.tags("").remove(SERVICE)?,
+                ready: ready.try_into().ok()?,
+            })
+        });
+        let changed = lock(&self.connections).update(instances, &status);
+        let changed = changed.into_iter().map(|id| {
+            let instance = object_ref(&id);
+            self.enqueue(id);
+            instance
+        });
+        changed.collect()
+    }
+
     fn enqueue(&self, id: NamespacedName) {
         let mut queued = lock(&self.queued);
         queued
@@ -283,6 +322,7 @@ impl Reconciler {
             deployment: owned_by(&self.deployments, &instance),
             duplicate: lock(&self.duplicates).next_duplicate(&id).cloned(),
             pod_failure: None,
+            connected: lock(&self.connections).connected(&id),
             keys: zone.keys,
         };
         Some(ReconcileInput {

@@ -38,6 +38,8 @@ pub(crate) struct ObservedInstance {
     pub(crate) duplicate: Option<(String, String)>,
     /// Why the pods are not ready, if they have been inspected.
     pub(crate) pod_failure: Option<String>,
+    /// Number of proxies that are connected to the zone, if that is less than the ready pods.
+    pub(crate) connected: Option<usize>,
     /// The zone's signing keys for dataplane tokens.
     pub(crate) keys: ProxyKeys,
 }

@@ -12,6 +12,7 @@ use super::spec::{GatewayInstance, InstanceStatus, ServiceType};
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 
 const READY: &str = "Ready";
+const CONNECTED: &str = "Connected";
 const GATEWAY_SHARED: &str = "GatewayShared";
 
 /// Returns the complete status. Fields that cannot be determined now keep their last value.
@@ -33,7 +34,10 @@ pub(super) fn build_status(
     if let Some(deployment) = &observed.deployment {
         let ready = deployment.status.ready_replicas.unwrap_or_default();
         let desired = deployment.spec.replicas.unwrap_or(1);
-        status.serving = Some(format!("{ready}/{desired}"));
+        status.serving = Some(match observed.connected {
+            Some(connected) => format!("{connected}/{desired}"),
+            None => format!("{ready}/{desired}"),
+        });
         status.replicas = Some(deployment.status.replicas.unwrap_or_default());
         status.selector = Some(format!("app={}", instance.name()));
     }
@@ -43,12 +47,28 @@ pub(super) fn build_status(
     let generation = instance.metadata.generation.unwrap_or_default();
     let mut updates = vec![ready];
     updates.extend(observed.duplicate.as_ref().map(shared_condition));
+    updates.extend(observed.connected.map(connected_condition));
     let conditions = merge_conditions(&json!(status), &updates, generation, now);
     status.conditions = serde_json::from_value(conditions).unwrap_or_default();
     if observed.duplicate.is_none() {
         (status.conditions).retain(|condition| condition.type_ != GATEWAY_SHARED);
     }
+    if observed.connected.is_none() {
+        (status.conditions).retain(|condition| condition.type_ != CONNECTED);
+    }
     status
+}
+
+fn connected_condition(connected: usize) -> StatusCondition {
+    let message = format!(
+        "only {connected} of the ready pods are connected to the zone control plane; the others get no updates. Their logs give the cause"
+    );
+    StatusCondition::new(
+        CONNECTED,
+        ConditionStatus::False,
+        "ProxyDisconnected",
+        message,
+    )
 }
 
 fn shared_condition((namespace, name): &(String, String)) -> StatusCondition {

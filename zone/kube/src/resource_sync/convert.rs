@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
+use torii_api_types::status::ResourceScope;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::format::{self, ReadOptions, Strictness};
 use torii_resource::kinds::Dataplane;
@@ -125,6 +126,16 @@ impl ConvertedObject {
             parsed.ok().map(|parsed| parsed.resource.spec)
         };
         spec(self.document.clone()) != spec(stored.clone())
+    }
+
+    /// Returns the proxies that the resource selects, or `None` if it is invalid.
+    pub(super) fn scope(&self) -> Option<ResourceScope> {
+        let options = ReadOptions {
+            strictness: Strictness::Lenient,
+            ..ReadOptions::default()
+        };
+        let parsed = format::from_json(self.document.to_string().as_bytes(), "object", &options);
+        Some(ResourceScope::from_parsed(&parsed.ok()?.resource))
     }
 
     /// Returns the resource key, even if the spec is invalid. Returns `None` if the metadata is

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use torii_api_types::status::{ProxyState, ReportedProblem, ReportedProxy, Severity, Status};
+use torii_api_types::status::{
+    ProblemCategory, ProxyState, ReportedProblem, ReportedProxy, ResourceScope, Status,
+};
 use torii_resource::ResourceKey;
 
 use crate::conditions::{ConditionStatus, StatusCondition};
 
 pub(super) const SERVED: &str = "Served";
+const NO_PROXIES: &str = "NoProxies";
 /// Maximum number of proxies or problems listed in a message.
 const MAX_LISTED: usize = 5;
 
@@ -17,30 +20,26 @@ pub(super) fn unserved_condition(reason: &'static str) -> StatusCondition {
     StatusCondition::new(SERVED, ConditionStatus::False, reason, message)
 }
 
-/// Returns the problems that prevent a resource from being served, fully or in part.
+/// Returns the errors in a resource itself.
 pub(super) fn blocking_problems<'a>(
     cp_status: &'a Status,
     key: &ResourceKey,
 ) -> impl Iterator<Item = &'a ReportedProblem> {
     let name = key.to_string();
-    let problems = cp_status.zones.iter().flat_map(|zone| &zone.problems);
-    problems.filter(move |problem| problem.resource == name && problem.severity != Severity::Notice)
+    let problems = cp_status.problems.iter();
+    problems.filter(move |problem| problem.resource == name && problem.is_error())
 }
 
-/// Returns how many of the mesh's proxies have ACKed `revision`, e.g. `2/3`, and a `Served`
-/// condition that explains the rest.
+/// Returns how many of the proxies that a resource selects have ACKed `revision`, e.g. `2/3`, and a
+/// `Served` condition that explains the rest.
 pub(super) fn served_status(
     cp_status: &Status,
-    key: &ResourceKey,
+    scope: &ResourceScope,
     revision: u64,
 ) -> (String, StatusCondition) {
     let new_condition =
         |status, reason, message: String| StatusCondition::new(SERVED, status, reason, message);
-    let prefix = format!("{}/", key.mesh);
-    let proxies = cp_status.zones.iter().flat_map(|zone| &zone.proxies);
-    let proxies: Vec<_> = proxies
-        .filter(|proxy| proxy.id.starts_with(&prefix))
-        .collect();
+    let proxies: Vec<_> = scope.proxies(&cp_status.zones).collect();
     // A zone reports proxy revisions from the global control plane, not from its own store, so only
     // the proxy state can be used.
     let min_revision = if cp_status.role == "zone" {
@@ -49,18 +48,17 @@ pub(super) fn served_status(
         revision
     };
     let (acked, unacked): (Vec<&ReportedProxy>, Vec<&ReportedProxy>) =
-        proxies.iter().copied().partition(|proxy| {
+        proxies.iter().map(|(_, proxy)| *proxy).partition(|proxy| {
             proxy.state == ProxyState::Acknowledged && proxy.acknowledged >= min_revision
         });
     let count = format!("{}/{}", acked.len(), proxies.len());
     let nacked = unacked
         .iter()
         .find_map(|proxy| Some((&proxy.id, proxy.rejections.first()?)));
-    let describe = |problem: &ReportedProblem| {
-        let colon = if problem.field.is_empty() { "" } else { ": " };
-        format!("{}{colon}{}", problem.field, problem.reason)
-    };
-    let problems: BTreeSet<String> = blocking_problems(cp_status, key).map(describe).collect();
+    let (errors, warnings): (Vec<_>, Vec<_>) = (cp_status.problems.iter())
+        .filter(|problem| scope.is_affected_by(problem, &cp_status.zones))
+        .partition(|problem| problem.is_error());
+    let describe = |problems: &[&ReportedProblem]| describe(problems, scope.key());
     let condition = if let Some((proxy, nack)) = nacked {
         new_condition(
             ConditionStatus::False,
@@ -70,30 +68,27 @@ pub(super) fn served_status(
                 nack.message
             ),
         )
-    } else if !problems.is_empty() {
-        let first: Vec<String> = problems.into_iter().take(MAX_LISTED).collect();
-        new_condition(
-            ConditionStatus::False,
-            "ConfigurationError",
-            first.join("; "),
-        )
+    } else if let Some(first) = errors.first() {
+        let reason = match first.category {
+            ProblemCategory::NoEffect if proxies.is_empty() => NO_PROXIES,
+            ProblemCategory::Endpoints | ProblemCategory::Traffic => "BackendUnavailable",
+            _ => "ConfigurationError",
+        };
+        new_condition(ConditionStatus::False, reason, describe(&errors))
     } else if proxies.is_empty() {
-        new_condition(
-            ConditionStatus::Unknown,
-            "NoProxies",
-            format!("mesh {} has no proxies", key.mesh),
-        )
+        let message = "it selects no running proxy".to_owned();
+        new_condition(ConditionStatus::Unknown, NO_PROXIES, message)
     } else if unacked.is_empty() {
-        new_condition(
-            ConditionStatus::True,
-            SERVED,
-            format!("all proxies have acknowledged revision {revision}"),
-        )
+        let mut message = format!("all proxies have acknowledged revision {revision}");
+        if !warnings.is_empty() {
+            message = format!("{message}; {}", describe(&warnings));
+        }
+        new_condition(ConditionStatus::True, SERVED, message)
     } else {
-        let any_disconnected = unacked
+        let any_lost = unacked
             .iter()
-            .any(|proxy| proxy.state == ProxyState::Disconnected);
-        let (status, reason) = if any_disconnected {
+            .any(|proxy| proxy.state == ProxyState::Disconnected || proxy.is_unresponsive());
+        let (status, reason) = if any_lost {
             (ConditionStatus::False, "ProxyDisconnected")
         } else {
             (ConditionStatus::Unknown, "Pending")
@@ -111,9 +106,33 @@ pub(super) fn served_status(
     (count, condition)
 }
 
+/// Lists problems with their severities. The resource is named only if it is not `own`.
+fn describe(problems: &[&ReportedProblem], own: &ResourceKey) -> String {
+    let own = own.to_string();
+    let lines = problems.iter().map(|problem| {
+        let resource = Some(&*problem.resource).filter(|resource| *resource != own);
+        let parts = [
+            problem.severity.as_str(),
+            resource.unwrap_or_default(),
+            &problem.field,
+            &problem.reason,
+        ];
+        let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+        parts.join(": ")
+    });
+    let lines: BTreeSet<String> = lines.collect();
+    let first: Vec<String> = lines.into_iter().take(MAX_LISTED).collect();
+    first.join("; ")
+}
+
 #[cfg(test)]
 mod tests {
-    use torii_api_types::status::{ReportedRejection, ReportedZone};
+    use torii_api_types::status::{
+        ReportedGateway, ReportedListener, ReportedProxyType, ReportedRejection, ReportedZone,
+        Severity,
+    };
+    use torii_resource::Resource;
+    use torii_resource::kinds::MeshGateway;
 
     use super::*;
 
@@ -121,23 +140,31 @@ mod tests {
         proxies: Vec<ReportedProxy>,
         problems: Vec<ReportedProblem>,
     ) -> (String, &'static str, String) {
+        let edge = Resource::new::<MeshGateway>("default", "edge", &Default::default());
         let cp_status = Status {
             role: "global".to_owned(),
             zones: vec![ReportedZone {
+                connected: Some(true),
                 proxies,
                 problems,
                 ..ReportedZone::default()
             }],
             ..Status::default()
         };
-        let key = ResourceKey::new("MeshGateway", "default", "edge");
-        let (count, condition) = served_status(&cp_status, &key, 7);
+        let cp_status = cp_status.evaluate([&edge]);
+        let (count, condition) = served_status(&cp_status, &ResourceScope::new(&edge), 7);
         (count, condition.reason, condition.message)
     }
 
+    /// Returns a gateway that serves the MeshGateway `edge` of its mesh.
     fn proxy(id: &str, state: ProxyState, acknowledged: u64) -> ReportedProxy {
         ReportedProxy {
             id: id.to_owned(),
+            r#type: ReportedProxyType::BuiltinGateway,
+            gateway: Some(ReportedGateway {
+                name: "edge".to_owned(),
+                listeners: vec![ReportedListener::default()],
+            }),
             state,
             acknowledged,
             ..ReportedProxy::default()
@@ -145,14 +172,19 @@ mod tests {
     }
 
     #[test]
-    fn served_is_true_when_all_mesh_proxies_ack_revision() {
+    fn served_counts_only_selected_gateways() {
         let other = proxy("other/a", ProxyState::Disconnected, 0);
         let current = proxy("default/a", ProxyState::Acknowledged, 7);
         let behind = proxy("default/b", ProxyState::Acknowledged, 6);
         let disconnected = proxy("default/a", ProxyState::Disconnected, 7);
+        let sidecar = ReportedProxy {
+            r#type: ReportedProxyType::Sidecar,
+            gateway: None,
+            ..proxy("default/web", ProxyState::Acknowledged, 7)
+        };
         let rows = [
-            (vec![other.clone()], ("0/0", "NoProxies")),
-            (vec![other, current.clone()], ("1/1", "Served")),
+            (vec![other.clone(), sidecar.clone()], ("0/0", "NoProxies")),
+            (vec![other, sidecar, current.clone()], ("1/1", "Served")),
             (vec![current, behind], ("1/2", "Pending")),
             (vec![disconnected], ("0/1", "ProxyDisconnected")),
         ];
@@ -164,13 +196,14 @@ mod tests {
 
     #[test]
     fn envoy_nack_takes_precedence_over_problems() {
+        let current = proxy("default/a", ProxyState::Acknowledged, 7);
         let mut rejected = proxy("default/a", ProxyState::Rejected, 0);
         rejected.rejections.push(ReportedRejection {
             message: "bad regex".to_owned(),
             ..ReportedRejection::default()
         });
         let problem = ReportedProblem {
-            severity: Severity::Outage,
+            severity: Severity::Error,
             resource: "MeshGateway default/edge".to_owned(),
             field: "conf".to_owned(),
             reason: "no".to_owned(),
@@ -180,6 +213,6 @@ mod tests {
             evaluate(vec![rejected], vec![problem.clone()]).2,
             "default/a: Envoy rejected the configuration: bad regex"
         );
-        assert_eq!(evaluate(Vec::new(), vec![problem]).2, "conf: no");
+        assert_eq!(evaluate(vec![current], vec![problem]).2, "error: conf: no");
     }
 }

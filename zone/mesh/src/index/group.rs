@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
+use torii_proto::torii::status::v1::{ServedGateway, ServedListener};
+use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::tags::Tags;
 
@@ -219,6 +221,23 @@ impl GatewayGroup {
         }
     }
 
+    /// Describes the group's MeshGateway for status reports.
+    pub(super) fn served_gateway(&self) -> Option<ServedGateway> {
+        let gateway = self.gateway.as_ref()?;
+        let listeners = gateway.listeners.iter().zip(&self.listeners);
+        let listeners = listeners.map(|(spec, bound)| {
+            let secrets = certificates(spec).iter().filter_map(secret_name);
+            ServedListener {
+                tags: Tags::clone(&bound.tags),
+                secrets: secrets.map(|name| name.to_string()).collect(),
+            }
+        });
+        Some(ServedGateway {
+            name: gateway.key.name.clone(),
+            listeners: listeners.collect(),
+        })
+    }
+
     pub(super) fn listener_tags(&self) -> impl Iterator<Item = &Tags> {
         self.listeners.iter().map(|listener| &*listener.tags)
     }
@@ -365,6 +384,10 @@ impl GatewayGroup {
             policies: tables
                 .policies
                 .selecting(AttachmentPoint::Gateway, &self.tags),
+            permissions: match mesh.mtls() {
+                Some(_) => tables.policies.only::<TrafficPermission>(),
+                None => PolicySet::default(),
+            },
             ca: context.cas.get(&*mesh.name).cloned(),
             all_cas: if self.is_cross_mesh() {
                 context.all_cas(&mesh.name)

@@ -99,6 +99,11 @@ impl MeshIndex {
         Some(self.groups.get(group)?.view(proxy, &self.tables, context))
     }
 
+    /// Returns the group of a builtin gateway.
+    pub(super) fn group_of(&self, name: &str) -> Option<&GatewayGroup> {
+        self.groups.get(&self.proxies.get(name)?.1)
+    }
+
     pub(super) fn sidecar_view(
         &self,
         name: &str,

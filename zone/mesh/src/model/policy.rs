@@ -93,6 +93,15 @@ impl PolicySet {
         }
     }
 
+    /// Returns the policies of kind `K`, sharing their table.
+    pub(crate) fn only<K: PolicyKind>(&self) -> Self {
+        let table = self.by_kind.get_key_value(K::DESCRIPTOR.name);
+        let table = table.map(|(kind, table)| (*kind, table.clone()));
+        Self {
+            by_kind: Arc::new(table.into_iter().collect()),
+        }
+    }
+
     /// Returns the policies for a listener with these merged tags.
     pub(crate) fn for_listener(&self, tags: &Tags) -> ListenerPolicies {
         let mut policies = ListenerPolicies::default();

@@ -87,7 +87,9 @@ impl PerProxyRenderer {
         report.extend_notes(notes);
         report.extend_errors(&last.errors);
         if let Some(patches) = &gateway.patches {
+            let generated = snapshot.clone();
             patch::apply(&mut snapshot, patches, &mut report);
+            patch::report_removed(gateway, patches, (&generated, &snapshot), &mut report);
         }
         self.last = Some(last);
         let (errors, notes) = report.finish();

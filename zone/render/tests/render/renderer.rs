@@ -317,7 +317,7 @@ conf: {{http: {{hostnames: [{hostname}], rules: [{{matches: [{{method: GET}}], b
 /// For example, an application fails its `serviceProbe`. Clients get errors, so `--wait` must not
 /// report the change as served.
 #[test]
-fn unready_service_is_outage_and_missing_service_is_degraded() {
+fn unready_and_missing_services_are_errors() {
     let mut fixture = Fixture::new();
     let severities = |fixture: &mut Fixture| {
         let notes = fixture.render().notes;
@@ -327,7 +327,7 @@ fn unready_service_is_outage_and_missing_service_is_degraded() {
         // Notes are reported once per listener.
         notes.collect::<BTreeSet<_>>()
     };
-    let missing = ("second".to_owned(), Severity::Degraded);
+    let missing = ("second".to_owned(), Severity::Outage);
     assert_eq!(severities(&mut fixture), [missing.clone()].into());
     fixture.put(
         "type: Dataplane
@@ -336,4 +336,98 @@ networking: {address: 127.0.1.1, inbound: [{port: 1, state: NotReady, tags: {kum
     );
     let down = ("first".to_owned(), Severity::Outage);
     assert_eq!(severities(&mut fixture), [down, missing].into());
+}
+
+/// Returns `NAME FIELD` of each problem that is an error.
+fn error_locations(fixture: &mut Fixture) -> Vec<String> {
+    let Rendered { errors, notes, .. } = fixture.render();
+    let all = errors.iter().chain(&notes);
+    let errors = all.filter(|problem| problem.severity != Severity::Notice);
+    let errors = errors.map(|error| format!("{} {}", error.resource.name, error.field));
+    // The second route never has endpoints.
+    let errors =
+        errors.filter(|error| !(error.starts_with("second") && error.ends_with("destination")));
+    errors.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[test]
+fn whatever_patches_remove_is_reported() {
+    let listeners = [
+        "all conf.modifications",
+        "gw conf.listeners[0]",
+        "gw conf.listeners[1]",
+    ];
+    let rows: [(&str, &[&str]); 8] = [
+        (
+            "{cluster: {operation: patch, value: 'connect_timeout: 3s'}}",
+            &[],
+        ),
+        (
+            "{listener: {operation: patch, value: 'tcp_backlog_size: 7'}}",
+            &[],
+        ),
+        ("{listener: {operation: remove}}", &listeners),
+        (
+            "{listener: {operation: patch, value: 'address: {socket_address: {port_value: 99}}'}}",
+            &listeners,
+        ),
+        ("{networkFilter: {operation: remove}}", &listeners),
+        (
+            "{httpFilter: {operation: remove, match: {name: envoy.filters.http.router}}}",
+            &listeners,
+        ),
+        (
+            "{virtualHost: {operation: remove}}",
+            &[
+                "all conf.modifications",
+                "first conf.http.rules[0].matches[0]",
+                "second conf.http.rules[0].matches[0]",
+            ],
+        ),
+        (
+            "{cluster: {operation: remove}}",
+            &[
+                "all conf.modifications",
+                "first conf.http.rules[0].backends[0]",
+                "second conf.http.rules[0].backends[0]",
+            ],
+        ),
+    ];
+    let template = |conf: &str| {
+        let mut fixture = Fixture::new();
+        fixture.put(&format!(
+            "{{type: ProxyTemplate, name: all, selectors: [{{match: {{kuma.io/service: '*'}}}}], conf: {conf}}}"
+        ));
+        error_locations(&mut fixture)
+    };
+    for (modification, expected) in rows {
+        let conf = format!("{{imports: [gateway-proxy], modifications: [{modification}]}}");
+        assert_eq!(template(&conf), expected, "{modification}");
+    }
+    assert_eq!(
+        template("{imports: [default-proxy]}"),
+        ["all conf.imports", listeners[1], listeners[2]]
+    );
+}
+
+#[test]
+fn backend_that_denies_gateway_is_reported_until_it_is_allowed() {
+    let mut fixture = Fixture::new();
+    fixture.put("{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}");
+    let mut errors = |source: Option<&str>| {
+        if let Some(source) = source {
+            fixture.put(&format!(
+                "{{type: TrafficPermission, name: to-a, sources: [{{match: {{kuma.io/service: {source}}}}}], \
+                 destinations: [{{match: {{kuma.io/service: a}}}}]}}"
+            ));
+        }
+        let mut errors = error_locations(&mut fixture);
+        // The fixture has no CA.
+        errors.retain(|error| !error.starts_with("default"));
+        errors
+    };
+    let backend = "first conf.http.rules[0].backends[0].destination";
+    assert_eq!(errors(None), [backend]);
+    assert_eq!(errors(Some("other")), [backend, "to-a sources"]);
+    assert_eq!(errors(Some("gw")), [""; 0]);
 }

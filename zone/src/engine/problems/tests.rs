@@ -1,6 +1,6 @@
 use torii_ir::Diagnostic;
 use torii_mesh::ShadowedGateway;
-use torii_proto::torii::status::v1::Severity;
+use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::ResourceKey;
 
 use super::{ConfigErrors, ProblemSources};
@@ -8,6 +8,7 @@ use crate::testing::id;
 
 fn error(xds_resource: &str, severity: Severity) -> Diagnostic {
     Diagnostic {
+        category: Category::Configuration,
         xds_name: xds_resource.to_owned(),
         resource: ResourceKey::new("MeshGateway", "default", "edge"),
         field: "conf".to_owned(),

@@ -2,13 +2,18 @@
 
 use std::fmt::{self, Write as _};
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use torii_ads::ExtraEndpointStats;
 
 /// Consecutive connection failures after which an endpoint is unhealthy. A single failure may just
 /// be a restart.
 const FAILURE_THRESHOLD: u64 = 2;
+/// Failed requests, without a successful one in the same or a later report, after which an endpoint
+/// is unhealthy.
+const FAILED_REQUEST_THRESHOLD: u64 = 3;
+/// Failed requests older than this no longer prove that the next request would fail.
+const FAILED_REQUEST_TTL: SignedDuration = SignedDuration::from_mins(5);
 
 /// Envoy's counters for one endpoint since its last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,22 +57,61 @@ pub(crate) struct EndpointHealth {
     /// When the first of those failures was reported.
     unreachable_since: Option<Timestamp>,
     failing_checks: Option<FailingChecks>,
+    /// Requests that were sent and failed since the last successful one.
+    failed_requests: u64,
+    /// When the first of those was reported.
+    failing_since: Option<Timestamp>,
+    /// Start of the interval of the last report with a failure.
+    last_failure_after: Timestamp,
+}
+
+/// When the resources that can repair an endpoint last changed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LastChanges {
+    /// Addresses and TLS settings, which decide whether a connection succeeds.
+    pub(crate) connection: Option<Timestamp>,
+    /// Those or any policy, which decide whether a request succeeds.
+    pub(crate) request: Option<Timestamp>,
+}
+
+/// How an endpoint fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum FailureKind {
+    Connections,
+    HealthChecks,
+    Requests,
 }
 
 /// Why an endpoint is unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UnhealthyReason {
     pub(crate) since: Timestamp,
-    /// Whether it fails active health checks, as opposed to connections for real traffic.
-    from_health_check: bool,
+    kind: FailureKind,
+    /// Whether the failures are old or predate a change, so that the endpoint may work again.
+    pub(crate) is_outdated: bool,
+}
+
+impl UnhealthyReason {
+    fn new(since: Timestamp, kind: FailureKind) -> Self {
+        Self {
+            since,
+            kind,
+            is_outdated: false,
+        }
+    }
+
+    /// Returns whether the endpoint accepts connections but fails the requests.
+    pub(crate) fn fails_requests(self) -> bool {
+        self.kind == FailureKind::Requests
+    }
 }
 
 impl fmt::Display for UnhealthyReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let description = if self.from_health_check {
-            "failing health checks"
-        } else {
-            "unreachable"
+        let description = match self.kind {
+            FailureKind::Connections => "unreachable",
+            FailureKind::HealthChecks => "failing health checks",
+            FailureKind::Requests => "failing all requests (5xx, timeout or reset)",
         };
         write!(f, "{description} since {}", format_time(self.since))
     }
@@ -90,8 +134,8 @@ struct Report {
 }
 
 impl EndpointHealth {
-    /// Records the counts of a report received at `now`.
-    pub(crate) fn record(&mut self, counts: Counts, now: Timestamp) {
+    /// Records the counts of a report that covers the time from `start` to `now`.
+    pub(crate) fn record(&mut self, counts: Counts, start: Timestamp, now: Timestamp) {
         let completed = counts.succeeded.saturating_add(counts.failed);
         // Envoy does not report connection failures, but they can be inferred: every completed or
         // in-flight request was already in flight, was sent in this interval, or never got a
@@ -117,6 +161,18 @@ impl EndpointHealth {
             self.connect_failures = self.connect_failures.saturating_add(connect_failures);
             self.unreachable_since.get_or_insert(now);
         }
+        if counts.succeeded > 0 {
+            self.failed_requests = 0;
+            self.failing_since = None;
+        } else if failed > connect_failures {
+            self.failed_requests = self
+                .failed_requests
+                .saturating_add(failed - connect_failures);
+            self.failing_since.get_or_insert(now);
+        }
+        if failed > 0 {
+            self.last_failure_after = start;
+        }
         if completed > 0 || counts.sent > 0 || connect_failures > 0 {
             self.last_report = Some(Report {
                 at: now,
@@ -133,11 +189,40 @@ impl EndpointHealth {
         let unreachable = self
             .unreachable_since
             .filter(|_| self.connect_failures >= FAILURE_THRESHOLD);
-        let unreachable = unreachable.map(|since| UnhealthyReason {
-            since,
-            from_health_check: false,
-        });
-        unreachable.or_else(|| self.health_check_failure())
+        let unreachable =
+            unreachable.map(|since| UnhealthyReason::new(since, FailureKind::Connections));
+        unreachable
+            .or_else(|| self.health_check_failure())
+            .or_else(|| self.request_failure())
+    }
+
+    /// Like [`Self::unhealthy_reason`], but also decides whether the failures are outdated.
+    pub(crate) fn current_reason(
+        &self,
+        changes: LastChanges,
+        now: Timestamp,
+    ) -> Option<UnhealthyReason> {
+        let reason = self.unhealthy_reason()?;
+        let predates =
+            |change: Option<Timestamp>| change.is_some_and(|at| self.last_failure_after <= at);
+        let is_outdated = match reason.kind {
+            FailureKind::HealthChecks => false,
+            FailureKind::Connections => predates(changes.connection),
+            FailureKind::Requests => {
+                let idle = self.last_activity().map(|at| now.duration_since(at));
+                predates(changes.request) || idle.is_some_and(|idle| idle > FAILED_REQUEST_TTL)
+            }
+        };
+        Some(UnhealthyReason {
+            is_outdated,
+            ..reason
+        })
+    }
+
+    fn request_failure(&self) -> Option<UnhealthyReason> {
+        let since = self.failing_since?;
+        (self.failed_requests >= FAILED_REQUEST_THRESHOLD)
+            .then(|| UnhealthyReason::new(since, FailureKind::Requests))
     }
 
     /// Returns a reason if the endpoint gets no traffic because it fails its health checks.
@@ -145,10 +230,10 @@ impl EndpointHealth {
         let failing_checks = self
             .failing_checks
             .filter(|failing_checks| !failing_checks.serving)?;
-        Some(UnhealthyReason {
-            since: failing_checks.since,
-            from_health_check: true,
-        })
+        Some(UnhealthyReason::new(
+            failing_checks.since,
+            FailureKind::HealthChecks,
+        ))
     }
 
     /// Returns the time of the last report with activity on this endpoint.
@@ -166,12 +251,10 @@ impl EndpointHealth {
 
     /// Describes the endpoint's health for `torii explain`.
     pub(crate) fn describe(&self) -> String {
-        let unreachable = self.unreachable_since.map(|since| UnhealthyReason {
-            since,
-            from_health_check: false,
-        });
+        let unreachable = self.unreachable_since;
         let unhealthy = unreachable
-            .or_else(|| self.health_check_failure())
+            .map(|since| UnhealthyReason::new(since, FailureKind::Connections))
+            .or_else(|| self.unhealthy_reason())
             .map(|unhealthy| unhealthy.to_string());
         let Some(last) = self.last_report else {
             return unhealthy.unwrap_or_else(|| "health unknown".to_owned());
@@ -206,6 +289,10 @@ fn format_time(at: Timestamp) -> String {
 mod tests {
     use super::*;
 
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
     /// Returns the health after reports recorded from Envoy 1.40, each as
     /// `[succeeded, failed, sent, in_flight]`.
     fn health_after(reports: &[[u64; 4]]) -> EndpointHealth {
@@ -218,7 +305,7 @@ mod tests {
                 in_flight: *in_flight,
                 extra: ExtraEndpointStats::default(),
             };
-            endpoint.record(counts, Timestamp::from_second(second).unwrap());
+            endpoint.record(counts, at(second - 1), at(second));
         }
         endpoint
     }
@@ -227,8 +314,8 @@ mod tests {
     type Row = (&'static str, &'static [[u64; 4]], Option<i64>);
 
     #[test]
-    fn endpoint_is_unhealthy_only_after_consecutive_connection_failures() {
-        let rows: [Row; 12] = [
+    fn endpoint_is_unhealthy_only_after_consecutive_failures() {
+        let rows: [Row; 14] = [
             ("no requests", &[], None),
             ("successful requests", &[[4, 0, 4, 0]], None),
             (
@@ -252,7 +339,13 @@ mod tests {
                 &[[0, 4, 0, 0], [0; 4], [0; 4]],
                 Some(1),
             ),
-            ("application returns 500", &[[0, 4, 4, 0]], None),
+            ("application returns 500", &[[0, 4, 4, 0]], Some(1)),
+            ("application returns 500 twice", &[[0, 2, 2, 0]], None),
+            (
+                "application returns 500, then 200",
+                &[[0, 4, 4, 0], [1, 9, 10, 0]],
+                None,
+            ),
             (
                 "application hangs: sent in one report, timed out in the next",
                 &[
@@ -262,7 +355,7 @@ mod tests {
                     [0, 3, 3, 1],
                     [0, 1, 0, 0],
                 ],
-                None,
+                Some(1),
             ),
             ("some connections fail", &[[3, 5, 3, 0]], None),
             (
@@ -281,6 +374,45 @@ mod tests {
                 .unhealthy_reason()
                 .map(|unhealthy| unhealthy.since.as_second());
             assert_eq!(since, unhealthy, "{description}");
+        }
+    }
+
+    #[test]
+    fn failures_are_outdated_after_change_or_idle_time() {
+        let (hanging, dead) = (
+            health_after(&[[0, 4, 4, 0]; 3]),
+            health_after(&[[0, 4, 0, 0]; 3]),
+        );
+        let policy = |second| LastChanges {
+            connection: None,
+            request: Some(at(second)),
+        };
+        let address = LastChanges {
+            connection: Some(at(3)),
+            ..policy(3)
+        };
+        let rows = [
+            ("failures after the change", &hanging, policy(1), 4, false),
+            (
+                "change during the last report",
+                &hanging,
+                policy(2),
+                4,
+                true,
+            ),
+            ("no recent requests", &hanging, policy(1), 400, true),
+            (
+                "a policy cannot repair connections",
+                &dead,
+                policy(3),
+                400,
+                false,
+            ),
+            ("an address can", &dead, address, 4, true),
+        ];
+        for (case, endpoint, changes, now, expected) in rows {
+            let reason = endpoint.current_reason(changes, at(now)).unwrap();
+            assert_eq!(reason.is_outdated, expected, "{case}");
         }
     }
 
@@ -320,7 +452,7 @@ mod tests {
                     extra,
                     ..Counts::default()
                 };
-                endpoint.record(counts, Timestamp::from_second(second).unwrap());
+                endpoint.record(counts, at(second - 1), at(second));
             }
             endpoint
         };

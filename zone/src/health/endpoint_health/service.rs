@@ -4,27 +4,33 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use torii_ir::Endpoint;
 use torii_mesh::{Index, Instance, ProxyId};
-use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_proto::torii::status::v1::{Category, Problem, Severity};
 use torii_resource::{Kind as _, ResourceKey, kinds};
 
 use super::endpoint::UnhealthyReason;
 use super::tracker::UnhealthyEndpoint;
 use crate::engine::problems::problem;
 
+/// An instance of a service: the resource that has its address, and the port.
+type InstanceId = (ResourceKey, u32);
+
 /// A service with at least one unhealthy endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DegradedService {
-    service: Arc<str>,
-    /// Reason, address and owning resource of the endpoint that has been unhealthy the longest.
+    pub(super) mesh: String,
+    pub(super) service: Arc<str>,
+    /// Reason, address and owning resource of the endpoint that has been unhealthy the longest,
+    /// preferring those whose failures are not outdated.
     oldest: (UnhealthyReason, SocketAddr, ResourceKey),
     /// Number of unhealthy endpoints.
     unhealthy: usize,
     total: usize,
-    /// Proxies that report an unhealthy endpoint.
-    proxies: BTreeSet<ProxyId>,
-    /// Whether some proxy has no healthy endpoint left.
-    outage: bool,
+    /// The proxies that report an unhealthy endpoint, each with the instances that fail now.
+    failing: BTreeMap<ProxyId, BTreeSet<InstanceId>>,
+    /// Instances that fail for every client, because their own sidecars report it.
+    down_for_all: BTreeSet<InstanceId>,
 }
 
 /// Returns the services with unhealthy endpoints, sorted, and the reported endpoints that no longer
@@ -52,7 +58,7 @@ pub(crate) fn degraded_services(
     }
     let services = services.into_iter();
     let degraded =
-        services.filter_map(|((_, service), unhealthy)| summarize_service(service, &unhealthy));
+        services.filter_map(|(service, unhealthy)| summarize_service(service, &unhealthy));
     (degraded.collect(), stale)
 }
 
@@ -76,33 +82,41 @@ fn mesh_and_service(unhealthy: &UnhealthyEndpoint) -> Option<(&str, &str)> {
 }
 
 fn summarize_service(
-    service: Arc<str>,
+    (mesh, service): (String, Arc<str>),
     all: &[(UnhealthyEndpoint, Instance)],
 ) -> Option<DegradedService> {
-    let mut by_proxy: BTreeMap<&ProxyId, BTreeSet<(&ResourceKey, u32)>> = BTreeMap::new();
-    for (unhealthy, instance) in all {
-        let endpoints = by_proxy.entry(&unhealthy.proxy).or_default();
-        endpoints.insert((&instance.resource, instance.port));
+    let (mut unhealthy, mut down_for_all) = (BTreeSet::new(), BTreeSet::new());
+    let mut failing: BTreeMap<ProxyId, BTreeSet<InstanceId>> = BTreeMap::new();
+    for (endpoint, instance) in all {
+        let id = (instance.resource.clone(), instance.port);
+        let instances = failing.entry(endpoint.proxy.clone()).or_default();
+        if !endpoint.reason.is_outdated {
+            instances.insert(id.clone());
+            if endpoint.proxy.key() == instance.resource {
+                down_for_all.insert(id.clone());
+            }
+        }
+        unhealthy.insert(id);
     }
-    let unhealthy: BTreeSet<_> = by_proxy.values().flatten().collect();
-    // An endpoint is down for all proxies only if its own sidecar cannot reach it.
-    let down_for_all = all
-        .iter()
-        .filter(|(unhealthy, instance)| unhealthy.proxy.name == instance.resource.name)
-        .map(|(_, instance)| (&instance.resource, instance.port));
-    let down_for_all: BTreeSet<_> = down_for_all.collect();
-    let (oldest, instance) = all
-        .iter()
-        .min_by_key(|(unhealthy, _)| (unhealthy.reason, unhealthy.key.address))?;
+    // A failed connection says more about the cause than the requests that fail because of it.
+    let (oldest, instance) =
+        all.iter()
+            .min_by_key(|(UnhealthyEndpoint { reason, key, .. }, _)| {
+                (
+                    reason.is_outdated,
+                    reason.fails_requests(),
+                    *reason,
+                    key.address,
+                )
+            })?;
     Some(DegradedService {
+        mesh,
         service,
         oldest: (oldest.reason, oldest.key.address, instance.resource.clone()),
         unhealthy: unhealthy.len(),
         total: instance.endpoint_count,
-        outage: by_proxy
-            .values()
-            .any(|unhealthy| unhealthy.union(&down_for_all).count() >= instance.endpoint_count),
-        proxies: by_proxy.into_keys().cloned().collect(),
+        failing,
+        down_for_all,
     })
 }
 
@@ -112,7 +126,34 @@ impl DegradedService {
         self.unhealthy
     }
 
-    /// Returns the problem to show in status, including the fix.
+    /// Returns the proxies that have no healthy endpoint left.
+    fn proxies_without_endpoints(&self) -> impl Iterator<Item = &ProxyId> {
+        let proxies = self.failing.iter();
+        proxies
+            .filter(|(_, failing)| failing.union(&self.down_for_all).count() >= self.total)
+            .map(|(proxy, _)| proxy)
+    }
+
+    /// Returns whether the traffic that `proxy` sends to an endpoint of this service fails.
+    pub(super) fn fails(&self, proxy: &ProxyId, endpoint: &Endpoint) -> bool {
+        let resource = &endpoint.source.resource;
+        if resource.kind == kinds::ZoneEgress::DESCRIPTOR.name {
+            let egress = ProxyId::egress(&resource.name);
+            return self.proxies_without_endpoints().any(|id| *id == egress);
+        }
+        let instance = (resource.key(), endpoint.port);
+        let reported = self.failing.get(proxy);
+        self.down_for_all.contains(&instance)
+            || reported.is_some_and(|failing| failing.contains(&instance))
+    }
+
+    /// Returns the resource whose problem explains the failures.
+    pub(super) fn resource(&self) -> &ResourceKey {
+        &self.oldest.2
+    }
+
+    /// Returns the problem to show in status, including the fix. It is an error if some proxy has no
+    /// healthy endpoint left.
     pub(crate) fn problem(&self) -> Problem {
         let Self {
             service,
@@ -121,8 +162,14 @@ impl DegradedService {
             total,
             ..
         } = self;
-        let fix = if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
+        let fix = if unhealthy_reason.is_outdated {
+            "it has had no requests recently or since the last change, so it may work again"
+        } else if unhealthy_reason.fails_requests() {
+            "check the application's log, the Timeout, and that a TrafficPermission allows the proxy"
+        } else if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
             "check that the application is running and listens on that address, set serviceAddress if it listens on another one, or delete its Dataplane if it was removed permanently"
+        } else if resource.kind.as_str() == kinds::ExternalService::DESCRIPTOR.name {
+            "check that it is running, that the proxy is allowed to connect to it, and that networking.tls matches its certificate and TLS settings, because a failed handshake also counts"
         } else {
             "check that it is running and that the proxy is allowed to connect to it"
         };
@@ -132,20 +179,23 @@ impl DegradedService {
         };
         let reason =
             format!("{address} of service {service} is {unhealthy_reason} ({share}): {fix}");
-        let severity = if self.outage {
-            Severity::Outage
-        } else {
-            Severity::Degraded
+        let severity = match self.proxies_without_endpoints().next() {
+            Some(_) => Severity::Outage,
+            None => Severity::Notice,
         };
-        let others = self.proxies.len().saturating_sub(1);
-        Problem {
-            proxy: self
-                .proxies
-                .first()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
-            other_proxies: u32::try_from(others).unwrap_or(u32::MAX),
-            ..problem(resource, severity, "", reason)
-        }
+        traffic_problem(self.failing.keys(), problem(resource, severity, "", reason))
+    }
+}
+
+/// Attributes a problem to the traffic of these proxies.
+pub(super) fn traffic_problem<'a>(
+    mut proxies: impl ExactSizeIterator<Item = &'a ProxyId>,
+    problem: Problem,
+) -> Problem {
+    Problem {
+        category: Category::Traffic.into(),
+        proxy: proxies.next().map(ToString::to_string).unwrap_or_default(),
+        other_proxies: u32::try_from(proxies.len()).unwrap_or(u32::MAX),
+        ..problem
     }
 }

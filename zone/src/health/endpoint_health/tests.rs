@@ -118,7 +118,7 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
             problem.other_proxies,
             problem.severity()
         ),
-        ("Dataplane", "shop-1", "default/gw-1", 1, Severity::Degraded)
+        ("Dataplane", "shop-1", "default/gw-1", 1, Severity::Notice)
     );
     assert_eq!(
         problem.reason,
@@ -165,7 +165,7 @@ fn service_without_healthy_endpoints_is_outage() {
         let reported = problems(&tracker, &index);
         reported.iter().map(Problem::severity).collect::<Vec<_>>()
     };
-    assert_eq!(severities(), [Severity::Outage, Severity::Degraded]);
+    assert_eq!(severities(), [Severity::Outage, Severity::Notice]);
     // The sidecar of the other `shop` instance accepts connections, but its application does not.
     let sidecar = tracker.open(&id("shop-2"));
     sidecar.report(

@@ -14,18 +14,20 @@ use torii_mesh::ProxyId;
 use torii_proto::envoy::config::core::v3::address::Address;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::endpoint::v3::{ClusterStats, UpstreamEndpointStats};
+use torii_resource::kinds::{ExternalService, Mesh, Secret};
+use torii_resource::{Kind as _, ResourceKey, registry};
 
-use super::endpoint::{Counts, EndpointHealth, UnhealthyReason};
+use super::endpoint::{Counts, EndpointHealth, LastChanges, UnhealthyReason};
 
 /// Maximum number of endpoints tracked per proxy.
 const MAX_ENDPOINTS_PER_PROXY: usize = 10_000;
 /// Idle time after which an endpoint is dropped, unless it is unhealthy.
 const IDLE_TTL: SignedDuration = SignedDuration::from_hours(1);
-/// Reporting interval when a single Envoy is connected.
-const BASE_REPORT_INTERVAL: Duration = Duration::from_secs(10);
-/// Added to the interval for each additional Envoy, because every report of Envoy 1.40 is at least
-/// 61 kB.
-const INTERVAL_PER_PROXY: Duration = Duration::from_millis(50);
+/// The reporting interval doubles with this many Envoys, because every report of Envoy 1.40 is at
+/// least 61 kB.
+const PROXIES_PER_INTERVAL: u32 = 200;
+/// Time that a change is assumed to need until Envoy applies it.
+const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(1);
 
 /// Identifies an endpoint across all clusters of one Envoy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +38,7 @@ pub(crate) struct EndpointKey {
     pub(crate) address: SocketAddr,
 }
 
-/// An endpoint that a proxy cannot connect to.
+/// An endpoint to which a proxy's connections or requests fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnhealthyEndpoint {
     pub(crate) proxy: ProxyId,
@@ -50,6 +52,8 @@ pub(crate) struct EndpointHealthTracker(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
+    /// Reporting interval when a single Envoy is connected.
+    base_interval: Duration,
     /// ID of the most recently opened stream.
     last_stream_id: u64,
     proxies: BTreeMap<ProxyId, ProxyEndpoints>,
@@ -61,6 +65,22 @@ struct ProxyEndpoints {
     stream_id: u64,
     endpoints: BTreeMap<EndpointKey, EndpointHealth>,
     unhealthy: BTreeMap<EndpointKey, UnhealthyReason>,
+    /// When the previous report arrived.
+    reported_at: Timestamp,
+    changes: LastChanges,
+}
+
+impl ProxyEndpoints {
+    /// Recomputes `unhealthy`, and returns whether it changed.
+    fn update_unhealthy(&mut self, now: Timestamp) -> bool {
+        let unhealthy = self.endpoints.iter().filter_map(|(key, endpoint)| {
+            Some((key.clone(), endpoint.current_reason(self.changes, now)?))
+        });
+        let unhealthy: BTreeMap<_, _> = unhealthy.collect();
+        let changed = unhealthy != self.unhealthy;
+        self.unhealthy = unhealthy;
+        changed
+    }
 }
 
 /// Records the reports of one stream. Dropping it discards them.
@@ -72,6 +92,56 @@ pub(crate) struct ReportObserver {
 }
 
 impl EndpointHealthTracker {
+    /// Creates a tracker that asks a single Envoy to report every `base_interval`.
+    pub(crate) fn new(base_interval: Duration) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            base_interval,
+            ..State::default()
+        })))
+    }
+
+    /// Marks failures as outdated if one of the `changed` resources may have repaired them. They
+    /// count again once they recur.
+    pub(crate) fn record_changes<'a>(
+        &self,
+        changed: impl Iterator<Item = &'a ResourceKey>,
+        now: Timestamp,
+    ) {
+        // Whether connections are affected too, by mesh.
+        let mut meshes: BTreeMap<&str, bool> = BTreeMap::new();
+        for key in changed {
+            let kind = key.kind.as_str();
+            let is_policy = || registry::by_name(kind).is_some_and(|kind| kind.policy.is_some());
+            if kind == Mesh::DESCRIPTOR.name {
+                meshes.insert(&key.name, true);
+            } else if kind == ExternalService::DESCRIPTOR.name {
+                meshes.insert(&key.mesh, true);
+            } else if kind == Secret::DESCRIPTOR.name || is_policy() {
+                meshes.entry(&key.mesh).or_default();
+            }
+        }
+        if meshes.is_empty() {
+            return;
+        }
+        let applied = now.checked_add(PROPAGATION_TIME).ok();
+        for (id, reported) in &mut self.lock().proxies {
+            let connections = match id.is_zone_proxy() {
+                true => meshes.values().max(),
+                false => meshes.get(&*id.mesh),
+            };
+            let Some(connections) = connections else {
+                continue;
+            };
+            reported.changes.request = applied;
+            if *connections {
+                reported.changes.connection = applied;
+            }
+            if !reported.unhealthy.is_empty() {
+                reported.update_unhealthy(now);
+            }
+        }
+    }
+
     /// Starts tracking a stream. It replaces any earlier stream of the same proxy.
     pub(crate) fn open(&self, id: &ProxyId) -> ReportObserver {
         let mut state = self.lock();
@@ -91,8 +161,10 @@ impl EndpointHealthTracker {
 
     /// Returns the reporting interval for a newly connected Envoy.
     pub(crate) fn interval(&self) -> Duration {
-        let others = self.lock().proxies.len().saturating_sub(1);
-        BASE_REPORT_INTERVAL + INTERVAL_PER_PROXY * u32::try_from(others).unwrap_or(u32::MAX)
+        let state = self.lock();
+        let others = u32::try_from(state.proxies.len().saturating_sub(1)).unwrap_or(u32::MAX);
+        let added = (state.base_interval / PROXIES_PER_INTERVAL).saturating_mul(others);
+        state.base_interval.saturating_add(added)
     }
 
     /// Returns all endpoints that any proxy reports as unhealthy.
@@ -168,10 +240,11 @@ impl ReportObserver {
         for (key, counts) in clusters.iter().flat_map(endpoint_counts) {
             all.entry(key).or_default().add(counts);
         }
+        let start = std::mem::replace(&mut reported.reported_at, now);
         // An endpoint that is not listed had no activity.
         for (key, endpoint) in &mut reported.endpoints {
             if !all.contains_key(key) {
-                endpoint.record(Counts::default(), now);
+                endpoint.record(Counts::default(), start, now);
             }
         }
         for (key, counts) in all {
@@ -182,16 +255,10 @@ impl ReportObserver {
                     .endpoints
                     .entry(key)
                     .or_default()
-                    .record(counts, now);
+                    .record(counts, start, now);
             }
         }
-        let unhealthy = reported.endpoints.iter();
-        let unhealthy = unhealthy
-            .filter_map(|(key, endpoint)| Some((key.clone(), endpoint.unhealthy_reason()?)));
-        let unhealthy: BTreeMap<_, _> = unhealthy.collect();
-        let changed = unhealthy != reported.unhealthy;
-        reported.unhealthy = unhealthy;
-        changed
+        reported.update_unhealthy(now)
     }
 
     /// Discards the stream's state. Returns whether it had any unhealthy endpoints.

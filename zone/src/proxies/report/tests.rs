@@ -15,7 +15,7 @@ fn report(status: Option<ProxyStatus>, published: Option<u64>) -> ProxyReport {
     let expected = ExpectedProxy {
         status,
         published: published.map(Revision),
-        idle: false,
+        ..ExpectedProxy::default()
     };
     build(&id, expected)
 }

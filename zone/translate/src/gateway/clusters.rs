@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_ir::{self as ir, Diagnostic, Diagnostics, NoEndpointsReason};
+use torii_ir::{self as ir, Diagnostic, Diagnostics};
 use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::tags::{SERVICE, Tags};
 
-use crate::kuma::backend::ClusterRef;
+use crate::kuma::backend::{ClusterRef, UnusableBackend};
 use crate::upstream::backend::{self, DestinationInfo, UpstreamKind};
 use crate::upstream::cluster::{self, ClusterSpec};
 use crate::upstream::policies::PolicySource;
@@ -39,8 +39,8 @@ struct CachedCluster {
     http_refs: usize,
     /// Number of references from TCP routes.
     tcp_refs: usize,
-    /// Why the cluster has no endpoints, if it has none.
-    no_endpoints: Option<NoEndpointsReason>,
+    /// Why traffic to the cluster fails, if it does.
+    unusable: Option<UnusableBackend>,
     errors: Vec<Diagnostic>,
 }
 
@@ -90,7 +90,7 @@ impl ClusterCache {
                 info: backend::destination_info(&view.upstreams, destination),
                 http_refs: 0,
                 tcp_refs: 0,
-                no_endpoints: None,
+                unusable: None,
                 errors: Vec::new(),
             });
         if cached.destination != *destination || cached.tags != *tags {
@@ -193,9 +193,9 @@ impl ClusterCache {
         };
         let (cluster, endpoints) = cluster::translate(&view.upstreams, spec, &mut report).unzip();
         let endpoints = endpoints.flatten();
-        cached.no_endpoints = endpoints
+        cached.unusable = endpoints
             .as_ref()
-            .and_then(|endpoints| endpoints.no_endpoints);
+            .and_then(|endpoints| UnusableBackend::find(view, endpoints));
         set(&mut self.clusters, name, cluster);
         set(&mut self.endpoints, name, endpoints);
         (cached.errors, _) = report.finish();
@@ -208,17 +208,17 @@ impl ClusterCache {
             .any(|cached| cached.info.kind != UpstreamKind::External)
     }
 
-    /// Returns whether any cluster has no endpoints.
-    pub(super) fn any_without_endpoints(&self) -> bool {
+    /// Returns whether traffic to any cluster fails.
+    pub(super) fn any_unusable(&self) -> bool {
         self.by_name
             .values()
-            .any(|cached| cached.no_endpoints.is_some())
+            .any(|cached| cached.unusable.is_some())
     }
 
-    /// Returns the cluster's service and the reason if the cluster has no endpoints.
-    pub(super) fn no_endpoints_reason(&self, name: &str) -> Option<(&str, NoEndpointsReason)> {
+    /// Returns the cluster's service and the reason if traffic to the cluster fails.
+    pub(super) fn unusable_backend(&self, name: &str) -> Option<(&str, &UnusableBackend)> {
         let cached = self.by_name.get(name)?;
-        Some((cached.service(), cached.no_endpoints?))
+        Some((cached.service(), cached.unusable.as_ref()?))
     }
 
     /// Copies the cached errors of all clusters and endpoints into `report`.

@@ -88,8 +88,8 @@ impl CachedRouteTable {
         }
     }
 
-    /// Copies the cached diagnostics into `report`. `name` is the name of the table. Backends
-    /// without endpoints are looked up in `clusters`, which is `None` if there are none.
+    /// Copies the cached diagnostics into `report`. `name` is the name of the table. Unusable
+    /// backends are looked up in `clusters`, which is `None` if there are none.
     pub(super) fn report(
         &self,
         name: &str,
@@ -99,7 +99,7 @@ impl CachedRouteTable {
         for host in self.hosts.values() {
             host.report(report);
             if let Some(clusters) = clusters {
-                host.report_no_endpoints(name, clusters, report);
+                host.report_unusable(name, clusters, report);
             }
         }
     }

@@ -41,20 +41,20 @@ impl CachedTcpRoute {
         route
     }
 
-    /// Reports backends without endpoints. `group` is the name of the listener group.
-    pub(super) fn report_no_endpoints(
+    /// Reports unusable backends. `group` is the name of the listener group.
+    pub(super) fn report_unusable(
         &self,
         group: &str,
         clusters: &ClusterCache,
         report: &mut Diagnostics,
     ) {
         for (cluster, resource, position) in &self.references {
-            if let Some((service, reason)) = clusters.no_endpoints_reason(cluster) {
+            if let Some((service, reason)) = clusters.unusable_backend(cluster) {
                 let location = DiagnosticLocation {
                     xds_name: group,
                     resource,
                 };
-                position.report_no_endpoints(location, service, reason, report);
+                position.report_unusable(location, service, reason, report);
             }
         }
     }

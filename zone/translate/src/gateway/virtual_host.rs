@@ -228,8 +228,8 @@ impl CachedVirtualHost {
         report.extend_notes(&self.notes);
     }
 
-    /// Reports backends without endpoints.
-    pub(super) fn report_no_endpoints(
+    /// Reports unusable backends.
+    pub(super) fn report_unusable(
         &self,
         table: &str,
         clusters: &ClusterCache,
@@ -241,8 +241,8 @@ impl CachedVirtualHost {
                 resource: &attached.route.key,
             };
             for (cluster, position) in &attached.cluster_refs {
-                if let Some((service, reason)) = clusters.no_endpoints_reason(cluster) {
-                    position.report_no_endpoints(location, service, reason, report);
+                if let Some((service, reason)) = clusters.unusable_backend(cluster) {
+                    position.report_unusable(location, service, reason, report);
                 }
             }
         }

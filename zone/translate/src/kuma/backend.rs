@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use torii_ir::name::UNRESOLVED_CLUSTER;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, Source, Target};
-use torii_mesh::UpstreamView;
-use torii_proto::torii::status::v1::Severity;
+use torii_mesh::{GatewayGroupView, MissingSecretPolicy, UpstreamView};
+use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::tags::Tags;
+use torii_resource::{Kind as _, ResourceKey, kinds, policy};
 
 use crate::upstream::backend::{UpstreamKind, destination_info};
 use crate::upstream::name;
@@ -43,31 +44,78 @@ impl BackendPosition {
         }
     }
 
-    /// Reports that this backend has no endpoints. `location` identifies the route table and the
+    /// Reports that this backend cannot be used. `location` identifies the route table and the
     /// route.
-    pub(crate) fn report_no_endpoints(
+    pub(crate) fn report_unusable(
         self,
         location: DiagnosticLocation<'_>,
         service: &str,
-        no_endpoints: NoEndpointsReason,
+        cause: &UnusableBackend,
         report: &mut Diagnostics,
     ) {
-        let outcome = match self {
-            Self::Tcp(..) => "connections sent to it are closed",
-            Self::Mirror(..) => {
-                "mirrored requests are dropped, but the original requests are not affected"
+        let (outcome, severity) = match self {
+            Self::Tcp(..) => ("connections sent to it are closed", Severity::Outage),
+            Self::Http(..) => ("requests sent to it fail with 503", Severity::Outage),
+            Self::Mirror(..) => (
+                "mirrored requests are dropped, but the original requests are not affected",
+                Severity::Notice,
+            ),
+        };
+        let (category, cause) = match cause {
+            UnusableBackend::NoEndpoints(reason) => (Category::Endpoints, reason.to_string()),
+            UnusableBackend::Denied(None) => {
+                let cause = "denied because no TrafficPermission applies to it: create one with the gateway as a source";
+                (Category::Configuration, cause.to_owned())
             }
-            Self::Http(..) => "requests sent to it fail with 503",
+            UnusableBackend::Denied(Some(permission)) => {
+                let reason = format!(
+                    "denies a gateway that routes to service '{service}': add the gateway as a source, or remove the route"
+                );
+                let policy = DiagnosticLocation {
+                    resource: permission,
+                    ..location
+                };
+                report.note_as(severity, policy, "sources", reason);
+                let cause = format!("denied by {permission}: add the gateway to its sources");
+                (Category::Configuration, cause)
+            }
         };
-        let reason = format!("service '{service}': {no_endpoints}; {outcome}");
-        let severity = match self {
-            Self::Mirror(..) => Severity::Notice,
-            // Same severity as when gateways report that all endpoints are unreachable (decision
-            // 008).
-            _ if no_endpoints.down => Severity::Outage,
-            Self::Http(..) | Self::Tcp(..) => Severity::Degraded,
-        };
-        report.note_as(severity, location, self.field() + ".destination", reason);
+        let reason = format!("service '{service}': {cause}; {outcome}");
+        let field = self.field() + ".destination";
+        report.note_in((category, severity), location, field, reason);
+    }
+}
+
+/// Why traffic to a backend fails.
+#[derive(Clone, Debug)]
+pub(crate) enum UnusableBackend {
+    NoEndpoints(NoEndpointsReason),
+    /// The sidecar of an endpoint denies the gateway, because of this TrafficPermission or because
+    /// none applies.
+    Denied(Option<ResourceKey>),
+}
+
+impl UnusableBackend {
+    /// Returns why a gateway cannot use these endpoints, or `None` if it can.
+    pub(crate) fn find(view: &GatewayGroupView, endpoints: &ir::Endpoints) -> Option<Self> {
+        if let Some(reason) = endpoints.no_endpoints {
+            return Some(Self::NoEndpoints(reason));
+        }
+        view.upstreams.mesh.mtls()?;
+        // Offline, the input may simply lack the mesh's permissions.
+        if view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder {
+            view.permissions().next()?;
+        }
+        // Another zone may have permissions that this one does not know.
+        let endpoints = endpoints.endpoints.iter();
+        let mut local = endpoints
+            .filter(|endpoint| endpoint.source.resource.kind == kinds::Dataplane::DESCRIPTOR.name);
+        local.find_map(
+            |endpoint| match policy::for_inbound(view.permissions(), &endpoint.tags) {
+                Some(permission) if policy::has_source(permission, &[&view.tags]) => None,
+                permission => Some(Self::Denied(permission.map(|policy| policy.key.clone()))),
+            },
+        )
     }
 }
 

@@ -6,13 +6,18 @@ use std::collections::BTreeMap;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
+use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::kinds::{self, TrafficRoute, VirtualOutbound};
-use torii_resource::tags::match_rank;
+use torii_resource::policy::Policy;
+use torii_resource::tags::{SERVICE, match_rank};
 use torii_resource::{ResourceKey, defaults};
 
 use crate::kuma::hostname;
 use crate::kuma::policies;
 use crate::policy::{access_log, tracing};
+
+/// A warning, because another gateway may serve the route.
+const NO_EFFECT: (Category, Severity) = (Category::NoEffect, Severity::Notice);
 
 /// Reports each policy that has no effect, ordered by kind and name. These are policies whose kind
 /// does not apply to builtin gateways, and policies that refer to a backend that the mesh does not
@@ -44,7 +49,12 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
         let reason = "tracing backend not found in the Mesh, so nothing is traced: add it to tracing.backends or use an existing backend";
         note(&trace.key, "conf.backend", reason);
     }
-    for outbound in view.policies::<VirtualOutbound>() {
+    // A selector for all services is meant for sidecars, and matches gateways only incidentally.
+    let names_gateway = |outbound: &&Policy<VirtualOutbound>| {
+        let mut selectors = outbound.spec.selectors.iter();
+        selectors.any(|selector| selector.r#match.get(SERVICE) == view.tags.get(SERVICE))
+    };
+    for outbound in view.policies::<VirtualOutbound>().filter(names_gateway) {
         let reason = "has no effect on builtin gateways: they have no outbounds";
         note(&outbound.key, "selectors", reason);
     }
@@ -87,10 +97,10 @@ fn report_routes(view: &GatewayGroupView, report: &mut Diagnostics) {
         };
         if !protocol_matches {
             let reason = "has no effect: no selected listener has a matching protocol (http needs HTTP or HTTPS, tcp needs TCP or TLS)";
-            report.note(location, "selectors", reason);
+            report.note_in(NO_EFFECT, location, "selectors", reason);
         } else if unmatched.len() == hostname_count && hostname_count > 0 {
             let reason = "has no effect: no selected listener matches any of these hostnames";
-            report.note(location, "conf.http.hostnames", reason);
+            report.note_in(NO_EFFECT, location, "conf.http.hostnames", reason);
         } else if !unmatched.is_empty() && !selects_other_gateway(route, view) {
             for (i, route_hostname) in unmatched {
                 let reason = format!(

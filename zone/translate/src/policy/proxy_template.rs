@@ -10,10 +10,6 @@ use torii_resource::kinds::ProxyTemplate;
 use torii_resource::policy::Policy;
 use torii_resource::tags::Tags;
 
-/// The import profile for builtin gateways. Without it, a gateway gets no generated listeners,
-/// routes, clusters, tracing or secrets.
-const GATEWAY_PROFILE: &str = "gateway-proxy";
-
 /// Origins of resources that only sidecars, zone ingresses and zone egresses have.
 const NON_GATEWAY_ORIGINS: [&str; 10] = [
     "admin",
@@ -70,7 +66,7 @@ pub fn translate(policy: &Policy<ProxyTemplate>, report: &mut Diagnostics) -> Pa
     let mut imports = conf().flat_map(|conf| &conf.imports);
     Patches {
         source: template.field("conf"),
-        omit_generated: !imports.any(|import| import == GATEWAY_PROFILE),
+        omit_generated: !imports.any(|import| import == ProxyTemplate::GATEWAY_PROFILE),
         patches,
     }
 }

@@ -80,6 +80,12 @@ impl ServerCertificate {
             }
         }
         let key = key.ok_or("secret: missing private key: add its PEM block")?;
+        if chain.first().is_some_and(|leaf| !allows_server_auth(leaf)) {
+            return Err(
+                "the certificate's extended key usage lacks serverAuth, so clients reject it: use a server certificate"
+                    .to_owned(),
+            );
+        }
         Self::from_chain_and_key(chain, key)
     }
 
@@ -289,6 +295,15 @@ fn check_leaf(der: &[u8], key: &PrivateKey) -> Result<KeyType, String> {
         );
     }
     Ok(key_type)
+}
+
+/// A certificate without the extension may be used for any purpose (RFC 5280 §4.2.1.12).
+fn allows_server_auth(der: &[u8]) -> bool {
+    let Ok((_, leaf)) = X509Certificate::from_der(der) else {
+        return true;
+    };
+    let usage = leaf.extended_key_usage().ok().flatten();
+    usage.is_none_or(|usage| usage.value.server_auth || usage.value.any)
 }
 
 fn key_matches(leaf: &X509Certificate<'_>, key: &PublicKey) -> bool {

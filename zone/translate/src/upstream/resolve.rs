@@ -241,19 +241,13 @@ fn no_endpoints_reason(upstream: &UpstreamView, info: ServiceInfo<'_>) -> NoEndp
             "no ready endpoint in this zone, and no ZoneEgress to reach other zones"
         }
         (None, None, None) if upstream.mesh.mtls().is_some() => {
-            "no Dataplane in this zone has this service, and no ZoneIngress of another zone has a ready endpoint for it"
+            "no Dataplane in this zone has this service, and no ZoneIngress of another zone has a ready endpoint for it: deploy it, or run a ZoneIngress in the zone that has it"
         }
         (None, None, None) => "no Dataplane in this zone has this service",
         (Some(service), _, None) if service.endpoints.is_empty() => {
-            return NoEndpointsReason {
-                reason: "no Dataplane with this service is ready",
-                down: true,
-            };
+            "no Dataplane with this service is ready"
         }
         _ => "no ready Dataplane with this service has these tags and a usable address",
     };
-    NoEndpointsReason {
-        reason,
-        down: false,
-    }
+    NoEndpointsReason { reason }
 }

@@ -159,8 +159,8 @@ impl Entry {
         )];
         let mut patch = json!({ "revision": revision });
         let mut pending = false;
-        if let Some(key) = self.key.as_ref().filter(|_| self.is_servable()) {
-            let (count, mut condition) = served_status(cp_status, key, revision);
+        if let Some(scope) = self.is_servable().then(|| self.converted.scope()).flatten() {
+            let (count, mut condition) = served_status(cp_status, &scope, revision);
             condition.message += hint;
             pending = condition.reason == "Pending";
             patch["served"] = count.into();

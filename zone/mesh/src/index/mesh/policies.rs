@@ -1,7 +1,7 @@
 //! Applies policy changes. A proxy is affected if the policy's kind applies to it and the old or
 //! new version selects it.
 
-use torii_resource::kinds::VirtualOutbound;
+use torii_resource::kinds::{TrafficPermission, VirtualOutbound};
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::{Resource, registry};
 
@@ -29,6 +29,10 @@ impl MeshIndex {
         };
         if is_kind::<VirtualOutbound>(kind) {
             self.hostname_changes.add(HostnameChanges::all());
+        }
+        // Gateways report the backends that deny them.
+        if is_kind::<TrafficPermission>(kind) && self.has_mtls() {
+            invalidate_groups(&mut self.groups, |_| true, affected);
         }
         for point in policy.attachment_points {
             match point {

@@ -1,0 +1,236 @@
+//! Lists the errors and warnings of a status (decision 008). The CLI, the metrics and the Kubernetes
+//! conditions all read this list.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+
+use torii_resource::kinds::{Dataplane, Mesh, Zone};
+use torii_resource::{Kind as _, Resource, ResourceKey};
+
+use super::{
+    ProblemCategory, ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone,
+    ResourceScope, Severity, Status,
+};
+
+impl Status {
+    /// Completes `problems`, which must hold only those that the control plane found itself.
+    ///
+    /// `declared` are the MeshGateways and routes that some gateway in `zones` should serve by now.
+    #[must_use]
+    pub fn evaluate<'a>(mut self, declared: impl IntoIterator<Item = &'a Resource>) -> Self {
+        let mut problems = std::mem::take(&mut self.problems);
+        let control_plane = |severity, reason| ReportedProblem {
+            severity,
+            category: ProblemCategory::ControlPlane,
+            reason,
+            ..ReportedProblem::default()
+        };
+        let warnings = self.warnings.iter().cloned();
+        problems.extend(warnings.map(|warning| control_plane(Severity::Warning, warning)));
+        for node in &self.nodes {
+            if node.reachable == Some(false) {
+                let reason = format!("node {} is unreachable from {}", node.name, self.name);
+                problems.push(control_plane(Severity::Error, reason));
+            }
+        }
+        // A zone knows its own proxies even without the global control plane.
+        let is_local = self.role == "zone";
+        let available = available_services(&self.zones);
+        for zone in &self.zones {
+            problems.extend(sync_problems(zone, is_local));
+            for proxy in &zone.proxies {
+                let is_replaced = proxy.r#type == ReportedProxyType::Sidecar
+                    && (proxy.services.iter())
+                        .all(|service| available.contains(&(proxy.mesh(), service.as_str())));
+                problems.extend(proxy_problems(&zone.name, proxy, is_replaced));
+            }
+            problems.extend(zone.problems.iter().map(|problem| ReportedProblem {
+                zone: zone.name.clone(),
+                ..problem.clone()
+            }));
+        }
+        // A zone that does not report might serve any of them.
+        if is_local || self.zones.iter().all(ReportedZone::reports_proxies) {
+            let gateways = distinct_gateways(&self.zones);
+            let scopes = declared.into_iter().map(ResourceScope::new);
+            problems.extend(scopes.filter_map(|scope| scope.unserved(&gateways)));
+        }
+        for problem in &mut problems {
+            problem.mesh = mesh_of(&problem.resource).to_owned();
+        }
+        problems.sort_by_key(|problem| Reverse(problem.severity));
+        Self { problems, ..self }
+    }
+
+    /// Removes the proxies and problems of other meshes. Those that belong to no mesh remain.
+    pub fn retain_mesh(&mut self, mesh: &str) {
+        let is_relevant = |other: &str| other.is_empty() || other == mesh;
+        self.problems.retain(|problem| is_relevant(&problem.mesh));
+        for zone in &mut self.zones {
+            zone.proxies.retain(|proxy| is_relevant(proxy.mesh()));
+            zone.problems.retain(|problem| is_relevant(&problem.mesh));
+        }
+    }
+}
+
+impl ReportedProxy {
+    /// Returns the proxy's mesh, or an empty string for a zone ingress or egress.
+    pub fn mesh(&self) -> &str {
+        match self.r#type {
+            ReportedProxyType::Ingress | ReportedProxyType::Egress => "",
+            _ => self.id.split_once('/').map_or("", |(mesh, _)| mesh),
+        }
+    }
+
+    /// Returns whether the proxy is connected, but Envoy does not respond to an update.
+    pub fn is_unresponsive(&self) -> bool {
+        self.state == ProxyState::Pending && !self.reason.is_empty()
+    }
+
+    /// Returns the resource that defines the proxy, in the form of [`ReportedProblem::resource`].
+    pub(super) fn resource(&self) -> String {
+        match self.mesh() {
+            // The id starts with the kind.
+            "" => self.id.replacen('/', " ", 1),
+            _ => format!("{} {}", Dataplane::DESCRIPTOR.name, self.id),
+        }
+    }
+}
+
+/// Returns the mesh and name of each service that has a working proxy.
+fn available_services(zones: &[ReportedZone]) -> BTreeSet<(&str, &str)> {
+    let proxies = zones.iter().flat_map(|zone| &zone.proxies);
+    let working =
+        proxies.filter(|proxy| proxy.state != ProxyState::Disconnected && !proxy.is_unresponsive());
+    let services = working.flat_map(|proxy| {
+        let services = proxy.services.iter();
+        services.map(|service| (proxy.mesh(), service.as_str()))
+    });
+    services.collect()
+}
+
+/// Returns the zones with only their builtin gateways. Replicas select the same resources, so all
+/// but one are dropped if no route problem needs their number.
+fn distinct_gateways(zones: &[ReportedZone]) -> Vec<ReportedZone> {
+    let reduce = |zone: &ReportedZone| {
+        let problems = zone.problems.iter();
+        let problems = problems.filter(|problem| problem.category == ProblemCategory::NoEffect);
+        let problems: Vec<_> = problems.cloned().collect();
+        let mut seen = BTreeSet::new();
+        let proxies = zone.proxies.iter().filter(|proxy| {
+            proxy.gateway.is_some()
+                && (seen.insert((proxy.mesh(), &proxy.tags)) || !problems.is_empty())
+        });
+        ReportedZone {
+            name: zone.name.clone(),
+            proxies: proxies.cloned().collect(),
+            problems,
+            ..ReportedZone::default()
+        }
+    };
+    zones.iter().map(reduce).collect()
+}
+
+fn sync_problems(zone: &ReportedZone, is_local: bool) -> impl Iterator<Item = ReportedProblem> {
+    let fenced = (!zone.fence_reason.is_empty()).then(|| format!("fenced: {}", zone.fence_reason));
+    let behind = (!zone.error.is_empty()).then(|| {
+        format!(
+            "is not syncing from the global control plane: {}",
+            zone.error
+        )
+    });
+    let unknown = match (zone.connected, zone.disconnect_reason.as_str()) {
+        _ if is_local => None,
+        (Some(true), _) => None,
+        (None, _) => Some("has not reported its status".to_owned()),
+        (Some(false), "") => {
+            Some("is not connected; the state of its proxies is unknown".to_owned())
+        }
+        (Some(false), reason) => Some(format!("has not been connected since {reason}")),
+    };
+    let reasons = [fenced, behind, unknown].into_iter().flatten();
+    reasons.map(|reason| ReportedProblem {
+        severity: Severity::Error,
+        category: ProblemCategory::ControlPlane,
+        zone: zone.name.clone(),
+        resource: ResourceKey::of::<Zone>("", &zone.name).to_string(),
+        reason,
+        ..ReportedProblem::default()
+    })
+}
+
+/// Lists why a proxy does not serve everything. If other proxies replace it (`is_replaced`), losing
+/// it is only a warning.
+pub fn proxy_problems(
+    zone: &str,
+    proxy: &ReportedProxy,
+    is_replaced: bool,
+) -> Vec<ReportedProblem> {
+    let mut problems = Vec::new();
+    let mut report = |severity, reason| {
+        problems.push(ReportedProblem {
+            severity,
+            category: ProblemCategory::Proxy,
+            zone: zone.to_owned(),
+            mesh: proxy.mesh().to_owned(),
+            resource: proxy.resource(),
+            reason,
+            proxy: proxy.id.clone(),
+            ..ReportedProblem::default()
+        });
+    };
+    for rejection in &proxy.rejections {
+        let kind = rejection.type_url.rsplit('.').next().unwrap_or_default();
+        let reason = format!(
+            "Envoy rejected {kind} {} at revision {}: {}",
+            rejection.resources.join(", "),
+            rejection.revision,
+            rejection.message.trim()
+        );
+        report(Severity::Error, reason);
+    }
+    if !proxy.pending_reason.is_empty() {
+        report(
+            Severity::Warning,
+            format!("waiting: {}", proxy.pending_reason),
+        );
+    }
+    let lost = if is_replaced {
+        Severity::Warning
+    } else {
+        Severity::Error
+    };
+    let reason = &proxy.reason;
+    match proxy.state {
+        ProxyState::Disconnected => {
+            let since = format_since(proxy.disconnected_since_unix_ms);
+            report(lost, format!("disconnected{since}: {reason}"));
+        }
+        _ if proxy.is_unresponsive() => report(lost, reason.clone()),
+        ProxyState::Acknowledged if !reason.is_empty() => report(Severity::Warning, reason.clone()),
+        _ => {}
+    }
+    problems
+}
+
+fn format_since(unix_ms: u64) -> String {
+    let time = i64::try_from(unix_ms).ok().filter(|time| *time > 0);
+    let time = time.and_then(|time| Timestamp::from_millisecond(time).ok());
+    time.map_or_else(String::new, |time| {
+        format!(" since {}", time.strftime("%Y-%m-%d %H:%M:%SZ"))
+    })
+}
+
+/// Returns the mesh in `KIND MESH/NAME` or `Mesh NAME`, or an empty string.
+fn mesh_of(resource: &str) -> &str {
+    match resource.split_once(' ') {
+        Some((kind, name)) if kind == Mesh::DESCRIPTOR.name => name,
+        Some((_, name)) => name.split_once('/').map_or("", |(mesh, _)| mesh),
+        None => "",
+    }
+}
+
+#[cfg(test)]
+mod tests;

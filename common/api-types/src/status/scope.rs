@@ -1,0 +1,256 @@
+//! Determines which proxies and problems concern a resource. `--wait` and the Kubernetes conditions
+//! judge only those.
+
+use std::sync::Arc;
+
+use prost::Message;
+
+use torii_proto::kuma::mesh::v1alpha1::Selector;
+use torii_resource::format::ParsedResource;
+use torii_resource::kinds::{Mesh, MeshGateway, MeshGatewayRoute, Secret};
+use torii_resource::meta::label;
+use torii_resource::policy::AnyPolicy;
+use torii_resource::tags::{Tags, match_rank};
+use torii_resource::{Kind as _, Resource, ResourceKey, Stamp, registry};
+
+use super::{
+    ProblemCategory, ProxyState, ReportedListener, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, Severity,
+};
+
+/// The proxies that a resource configures.
+#[derive(Clone, Debug)]
+pub struct ResourceScope {
+    key: ResourceKey,
+    /// `key` in the form of [`ReportedProblem::resource`].
+    title: String,
+    /// The zone in which the resource was created. `None` if it applies to all zones.
+    zone: Option<String>,
+    rule: SelectionRule,
+}
+
+#[derive(Clone, Debug)]
+enum SelectionRule {
+    Gateway(Vec<Selector>),
+    Route(Vec<Selector>),
+    Secret,
+    Policy(Arc<dyn AnyPolicy>),
+    /// All proxies of the mesh.
+    Mesh,
+    /// The resource does not say which proxies use it.
+    Unknown,
+}
+
+/// The field that MeshGateways and routes have in common. Decoding only this one keeps a status
+/// with thousands of routes fast.
+#[derive(Message)]
+struct Selectors {
+    #[prost(message, repeated, tag = "1")]
+    selectors: Vec<Selector>,
+}
+
+impl ResourceScope {
+    /// Creates the scope of a resource.
+    pub fn new(resource: &Resource) -> Self {
+        let key = &resource.key;
+        let selectors = || {
+            let decoded = Selectors::decode(&*resource.spec);
+            decoded.map(|spec| spec.selectors).unwrap_or_default()
+        };
+        let rule = match key.kind.as_str() {
+            kind if kind == MeshGateway::DESCRIPTOR.name => SelectionRule::Gateway(selectors()),
+            kind if kind == MeshGatewayRoute::DESCRIPTOR.name => SelectionRule::Route(selectors()),
+            kind if kind == Secret::DESCRIPTOR.name => SelectionRule::Secret,
+            kind if kind == Mesh::DESCRIPTOR.name => SelectionRule::Mesh,
+            kind => registry::by_name(kind)
+                .and_then(|kind| kind.policy?.decode(resource).ok())
+                .map_or(SelectionRule::Unknown, SelectionRule::Policy),
+        };
+        let is_from_zone = resource.label(label::ORIGIN) == Some("zone");
+        let zone = resource.label(label::ZONE).filter(|_| is_from_zone);
+        Self {
+            title: key.to_string(),
+            key: key.clone(),
+            zone: zone.map(ToOwned::to_owned),
+            rule,
+        }
+    }
+
+    /// Creates the scope of a resource that was read from a document.
+    pub fn from_parsed(parsed: &ParsedResource) -> Self {
+        Self::new(&Resource {
+            key: parsed.key.clone(),
+            labels: parsed.labels.clone(),
+            spec: parsed.spec.clone(),
+            created: Stamp::default(),
+            modified: Stamp::default(),
+        })
+    }
+
+    /// Returns the key of the resource.
+    pub fn key(&self) -> &ResourceKey {
+        &self.key
+    }
+
+    /// Returns the resource's mesh, the name of a Mesh, or an empty string.
+    pub fn mesh(&self) -> &str {
+        match self.rule {
+            SelectionRule::Mesh => &self.key.name,
+            _ => &self.key.mesh,
+        }
+    }
+
+    /// Returns whether the resource is a MeshGateway or route, which some gateway must serve.
+    pub fn needs_gateway(&self) -> bool {
+        matches!(
+            self.rule,
+            SelectionRule::Gateway(_) | SelectionRule::Route(_)
+        )
+    }
+
+    /// Returns whether the resource configures a proxy of `zone`. The answer errs toward `true` for
+    /// a proxy that has no problem, because a zone reports less about it.
+    pub fn selects(&self, zone: &str, proxy: &ReportedProxy) -> bool {
+        if proxy.mesh() != self.mesh() || self.zone.as_ref().is_some_and(|own| own != zone) {
+            return false;
+        }
+        match &self.rule {
+            SelectionRule::Gateway(selectors) => proxy.gateway.as_ref().is_some_and(|gateway| {
+                // A zone's resource has another name on the global control plane.
+                gateway.name == self.key.name
+                    || self.zone.is_some() && proxy.tags.iter().any(|tags| matches(selectors, tags))
+            }),
+            SelectionRule::Route(_) | SelectionRule::Secret => {
+                self.listeners(proxy).next().is_some()
+            }
+            SelectionRule::Policy(policy) if proxy.r#type == ReportedProxyType::BuiltinGateway => {
+                let listeners = proxy.gateway.iter().flat_map(|gateway| &gateway.listeners);
+                let mut tags = listeners.map(|listener| &listener.tags).chain(&proxy.tags);
+                tags.any(|tags| policy.selects(tags).is_some())
+            }
+            SelectionRule::Policy(policy) => {
+                proxy.tags.is_empty()
+                    || proxy
+                        .tags
+                        .iter()
+                        .any(|tags| policy.configures_sidecar(tags))
+            }
+            SelectionRule::Mesh => true,
+            SelectionRule::Unknown => {
+                proxy.state == ProxyState::Acknowledged || proxy.resource() == self.title
+            }
+        }
+    }
+
+    /// Returns the proxies that the resource configures, each with its zone. Proxies of zones that
+    /// do not report are omitted.
+    pub fn proxies<'a>(
+        &self,
+        zones: &'a [ReportedZone],
+    ) -> impl Iterator<Item = (&'a str, &'a ReportedProxy)> {
+        let all = zones.iter().flat_map(|zone| {
+            let proxies = zone.proxies.iter();
+            proxies.map(|proxy| (zone.name.as_str(), proxy))
+        });
+        all.filter(|(zone, proxy)| proxy.state != ProxyState::Unknown && self.selects(zone, proxy))
+    }
+
+    /// Returns whether a problem is in the resource itself or in something that it depends on: its
+    /// listeners, their certificates, the Dataplanes of its gateways, or the mesh's CA.
+    ///
+    /// The sync state of [`Self::proxies`] is not included.
+    pub fn is_affected_by(&self, problem: &ReportedProblem, zones: &[ReportedZone]) -> bool {
+        if problem.resource == self.title {
+            return true;
+        }
+        if problem.mesh != self.mesh() || problem.category != ProblemCategory::Configuration {
+            return false;
+        }
+        let Some((kind, name)) = problem.resource.split_once(' ') else {
+            return false;
+        };
+        if kind == Mesh::DESCRIPTOR.name {
+            return problem.field.is_empty() || problem.field.starts_with("mtls");
+        }
+        if kind == MeshGatewayRoute::DESCRIPTOR.name {
+            return false;
+        }
+        let name = name.split_once('/').map_or(name, |(_, name)| name);
+        let in_zone = |(zone, _): &(&str, _)| problem.zone.is_empty() || problem.zone == *zone;
+        self.proxies(zones).filter(in_zone).any(|(_, proxy)| {
+            let mut listeners = self.listeners(proxy);
+            if kind == Secret::DESCRIPTOR.name {
+                // The problems of a Secret's listeners do not include their other Secrets.
+                self.needs_gateway()
+                    && listeners.any(|(_, listener)| listener.secrets.iter().any(|own| own == name))
+            } else if kind == MeshGateway::DESCRIPTOR.name {
+                let index = listener_index(&problem.field);
+                (proxy.gateway.as_ref()).is_some_and(|gateway| gateway.name == name)
+                    && listeners.any(|(own, _)| index.is_none_or(|index| index == own))
+            } else {
+                self.needs_gateway() && problem.resource == proxy.resource()
+            }
+        })
+    }
+
+    /// Returns an error if the resource is a MeshGateway or route that no gateway in `zones` serves.
+    pub fn unserved(&self, zones: &[ReportedZone]) -> Option<ReportedProblem> {
+        if !self.needs_gateway() {
+            return None;
+        }
+        let selected = self.proxies(zones).count();
+        let problems = zones.iter().flat_map(|zone| &zone.problems);
+        let without_effect = problems
+            .filter(|problem| problem.category == ProblemCategory::NoEffect)
+            .filter(|problem| problem.resource == self.title)
+            .map(|problem| u64::from(problem.other_proxies) + 1);
+        let reason = match &self.rule {
+            SelectionRule::Gateway(_) if selected == 0 => {
+                "no gateway serves it: start a builtin gateway with matching tags, or correct the selectors"
+            }
+            _ if selected == 0 => {
+                "no gateway serves it: start a gateway with a listener that has matching tags, or correct the selectors"
+            }
+            _ if without_effect.sum::<u64>() >= selected as u64 => {
+                "no gateway serves it: select a listener that has the route's protocol and hostnames"
+            }
+            _ => return None,
+        };
+        Some(ReportedProblem {
+            severity: Severity::Error,
+            category: ProblemCategory::NoEffect,
+            mesh: self.key.mesh.clone(),
+            resource: self.title.clone(),
+            field: "selectors".to_owned(),
+            reason: reason.to_owned(),
+            ..ReportedProblem::default()
+        })
+    }
+
+    /// Returns the proxy's listeners that use the resource, each with its index.
+    fn listeners<'a>(
+        &self,
+        proxy: &'a ReportedProxy,
+    ) -> impl Iterator<Item = (usize, &'a ReportedListener)> {
+        let listeners = proxy.gateway.iter().flat_map(|gateway| &gateway.listeners);
+        listeners
+            .enumerate()
+            .filter(|(_, listener)| match &self.rule {
+                SelectionRule::Gateway(_) => true,
+                SelectionRule::Route(selectors) => matches(selectors, &listener.tags),
+                SelectionRule::Secret => listener.secrets.contains(&self.key.name),
+                SelectionRule::Policy(_) | SelectionRule::Mesh | SelectionRule::Unknown => false,
+            })
+    }
+}
+
+fn matches(selectors: &[Selector], tags: &Tags) -> bool {
+    let mut selectors = selectors.iter();
+    selectors.any(|selector| match_rank(&selector.r#match, tags).is_some())
+}
+
+/// Returns N if the field is in `conf.listeners[N]`.
+fn listener_index(field: &str) -> Option<usize> {
+    let (index, _) = field.strip_prefix("conf.listeners[")?.split_once(']')?;
+    index.parse().ok()
+}

@@ -1,0 +1,55 @@
+//! Attributes unhealthy endpoints to the backends of gateway routes. A backend can fail completely
+//! while its service does not, because it may select a subset of the endpoints.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torii_ir::{self as ir, Source};
+use torii_mesh::ProxyId;
+use torii_proto::torii::status::v1::{Problem, Severity};
+
+use super::service::{DegradedService, traffic_problem};
+use crate::engine::problems::problem;
+
+/// Returns an error for each backend whose endpoints all fail for one of these gateways.
+pub(crate) fn failing_backends<'a>(
+    degraded: &[DegradedService],
+    gateways: impl Iterator<Item = (&'a ProxyId, &'a ir::Gateway)>,
+) -> Vec<Problem> {
+    let services: BTreeMap<(&str, &str), &DegradedService> = degraded
+        .iter()
+        .map(|service| ((&*service.mesh, &*service.service), service))
+        .collect();
+    let mut backends: BTreeMap<&Source, (&DegradedService, BTreeSet<&ProxyId>)> = BTreeMap::new();
+    for (proxy, gateway) in gateways {
+        let failing = gateway.clusters.iter().filter_map(|(name, cluster)| {
+            let service = *services.get(&(&*gateway.mesh, &*cluster.service))?;
+            let endpoints = gateway.endpoints_of(name);
+            let all_fail = endpoints
+                .iter()
+                .all(|endpoint| service.fails(proxy, endpoint));
+            (all_fail && !endpoints.is_empty()).then_some((&**name, service))
+        });
+        let failing: BTreeMap<&str, &DegradedService> = failing.collect();
+        if failing.is_empty() {
+            continue;
+        }
+        for backend in gateway.backends() {
+            if let Some(service) = failing.get(backend.target.cluster()) {
+                let entry = backends.entry(&backend.source);
+                let (_, proxies) = entry.or_insert_with(|| (service, BTreeSet::new()));
+                proxies.insert(proxy);
+            }
+        }
+    }
+    let problems = backends.into_iter().map(|(source, (service, proxies))| {
+        let reason = format!(
+            "all endpoints of this backend fail: see the problem of {} (service {})",
+            service.resource(),
+            service.service
+        );
+        let route = source.resource.key();
+        let error = problem(&route, Severity::Outage, &source.field, reason);
+        traffic_problem(proxies.into_iter(), error)
+    });
+    problems.collect()
+}
