@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use tokio::time::timeout_at;
 use tonic::Request;
 
 use torii_api::Problem;
@@ -15,6 +16,7 @@ use torii_api_types::status::ReportedZone;
 use torii_proto::torii::status::v1::query_peer_client::QueryPeerClient;
 use torii_proto::torii::status::v1::query_peer_server::QueryPeerServer;
 use torii_proto::torii::status::v1::{Query, QueryResult, ZoneQuery};
+use torii_runtime::clock;
 use torii_store::{Member, Store};
 
 use crate::dial::Dialer;
@@ -25,6 +27,8 @@ pub(crate) use streams::{ZoneQueryStream, ZoneQueryStreams};
 /// How long to wait for a zone's response. Dumping an Envoy configuration with thousands of routes
 /// takes seconds.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long after a disconnect a query still waits for the zone.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a forwarded response, in bytes: the limit for a zone's response plus the
 /// envelope.
 const MAX_RESPONSE_BYTES: usize = 11 << 20;
@@ -57,6 +61,7 @@ impl ZoneQueryRouter {
     /// # Errors
     /// Fails if the zone is disconnected, does not accept queries, or times out.
     async fn query_zone(&self, zone: &ReportedZone, query: Query) -> Result<QueryResult, Problem> {
+        let zone = &self.after_reconnect(zone).await;
         let name = &zone.name;
         if zone.connected != Some(true) {
             let reason = format!(
@@ -82,6 +87,25 @@ impl ZoneQueryRouter {
             }
             Err(_) => Err(bad_gateway(format!("query to zone {name} timed out"))),
         }
+    }
+
+    /// Returns the zone's status, after waiting for it to reconnect if it has only just
+    /// disconnected. Zones reconnect routinely, for example to resync or when a node restarts.
+    async fn after_reconnect(&self, zone: &ReportedZone) -> ReportedZone {
+        let now = u64::try_from(clock::now().as_millisecond()).unwrap_or_default();
+        let absent = Duration::from_millis(now.saturating_sub(zone.disconnected_at_unix_ms));
+        let deadline = tokio::time::Instant::now() + RECONNECT_TIMEOUT.saturating_sub(absent);
+        let mut changes = self.shared.subscribe();
+        let mut current = zone.clone();
+        while current.connected != Some(true) {
+            let mut zones = self.shared.zones(std::iter::once(&*zone.name)).into_iter();
+            match zones.find(|latest| latest.name == zone.name && latest.connected == Some(true)) {
+                Some(connected) => current = connected,
+                None if matches!(timeout_at(deadline, changes.changed()).await, Ok(Ok(()))) => {}
+                None => break,
+            }
+        }
+        current
     }
 
     /// Forwards a query to the node that the zone is connected to.

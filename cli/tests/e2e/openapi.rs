@@ -29,6 +29,8 @@ const DISRUPTIVE_ON_GLOBAL: [&str; 4] = [
     "transferLeader|removeMember",
     "rotateCa",
 ];
+/// Makes the zone reconnect, so it must not run while the global control plane queries the zone.
+const ACCEPT_GLOBAL: &str = "acceptGlobal";
 /// Shuts the zone down, so it gets only one request.
 const HAND_OVER: &str = "handOver";
 
@@ -78,7 +80,7 @@ async fn control_planes_conform_to_their_documents() {
         "--exclude-operation-id-regex",
     );
     let disruptive = DISRUPTIVE_ON_GLOBAL.join("|");
-    let zone_last = format!("{}|{HAND_OVER}", DISRUPTIVE_ON_GLOBAL[0]);
+    let zone_last = format!("{}|{ACCEPT_GLOBAL}|{HAND_OVER}", DISRUPTIVE_ON_GLOBAL[0]);
     let passed = tokio::join!(
         zone.run(except, &zone_last, &phases),
         global.run(except, &disruptive, &phases),
@@ -86,6 +88,7 @@ async fn control_planes_conform_to_their_documents() {
     let mut passed = Vec::from(<[bool; 2]>::from(passed));
     passed.push(zone.run(only, DISRUPTIVE_ON_GLOBAL[0], &phases).await);
     playground.check().await.unwrap();
+    passed.push(zone.run(only, ACCEPT_GLOBAL, &phases).await);
     passed.push(zone.run(only, HAND_OVER, "examples").await);
     for operations in DISRUPTIVE_ON_GLOBAL {
         passed.push(global.run(only, operations, &phases).await);
