@@ -44,12 +44,13 @@ make fuzz        fuzz a parser (TARGET=name, MINUTES=2; see chaos/fuzz/README.md
 make envoy       install Envoy $(ENVOY_VERSION) into .envoy/ unless one is found
 
 make test-NAME   run a longer test suite:
-  all            `make test`, the guides, one round of process faults and the Kubernetes API tests
+  all            `make test`, the guides, the Kubernetes API tests, and short forms of chaos-system and test-status
   guides         run the commands in every how-to guide
   complexity     check that the slowest parsers take linear time and memory
   advisories     check the dependencies against the RustSec database (downloads it)
   package        package the debug binaries and install the Debian package (needs root)
   conformance    compare the route engine with Envoy: 500 gateways, 30,000 requests
+  status         compare --wait, status and explain with real requests in 200 scenarios (SEED=n replays one)
   load           apply changes under load for 60 s
   security       check access control, and attack three nodes as an unauthenticated client
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
@@ -155,6 +156,8 @@ test-complexity = $(CARGO) test -p torii-resource --test resource complexity:: -
 test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS),500) \
 	TORII_CONFORMANCE_REQUESTS=$(or $(TORII_CONFORMANCE_REQUESTS),30000) \
 	$(CARGO) test -p torii-render --test conformance -- --include-ignored --nocapture
+test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
+	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
 test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test -p torii-system-tests --test security -- --include-ignored --nocapture
 test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \

@@ -25,6 +25,7 @@ jobs:
           - test-load
           - test-openapi EXAMPLES=50
           - test-security
+          - test-status
           - chaos MINUTES=30
           - chaos-mutants
           - chaos-system MINUTES=5

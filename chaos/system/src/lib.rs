@@ -1,7 +1,7 @@
 //! Helpers for tests that run real `torii` processes under faults and under attack.
 //!
-//! The tests are in `tests/faults` and `tests/security`. The end-to-end tests in `cli/tests` and the
-//! benchmarks in `chaos/bench` use these helpers too.
+//! The tests are in `tests/faults`, `tests/security` and `tests/status`. The end-to-end tests in
+//! `cli/tests` and the benchmarks in `chaos/bench` use these helpers too.
 
 #![allow(
     missing_docs,

@@ -40,6 +40,21 @@ impl Playground {
         name: &str,
         document: &str,
     ) -> Result<Server, PlaygroundError> {
+        let server = self.stopped_proxy(zone, name, document).await?;
+        server.start().await?;
+        Ok(server)
+    }
+
+    /// Like [`proxy`](Self::proxy), but does not start the proxy, so that its flags can be changed.
+    ///
+    /// # Errors
+    /// See [`proxy`](Self::proxy).
+    pub async fn stopped_proxy(
+        &self,
+        zone: &str,
+        name: &str,
+        document: &str,
+    ) -> Result<Server, PlaygroundError> {
         let index = self.zone(zone)?.index;
         let missing =
             || PlaygroundError::Unexpected("the deployment has no Envoy binary".to_owned());
@@ -63,15 +78,13 @@ impl Playground {
             .await?;
         write_private_file(&self.layout.file(&format!("{name}.token")), &token)?;
         write_private_file(&self.layout.file(&format!("{name}.yaml")), document)?;
-        let server = Server::new(
+        Ok(Server::new(
             name,
             Launcher::from_binary(&self.binary),
             &self.binary,
             arguments(&self.layout, index, name, envoy),
             self.layout.log(name),
             self.layout.global_context(),
-        );
-        server.start().await?;
-        Ok(server)
+        ))
     }
 }
