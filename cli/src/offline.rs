@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use torii_ads::access_log_path;
 use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
+use torii_explain::Observations;
 use torii_ir::{self as ir, Diagnostic, Diagnostics};
 use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_render::{
@@ -125,9 +126,21 @@ pub fn explain(
     documents: &[Document],
     query: &ExplainRequest,
     zone: Option<&str>,
+    now: jiff::Timestamp,
 ) -> Result<Explanation, OfflineError> {
-    let view = torii_explain::select_gateway(&build_index(documents, zone)?, &query.selector)?;
-    Ok(torii_explain::explain(&view, &query.request))
+    let index = build_index(documents, zone)?;
+    let view = torii_explain::select_gateway(&index, &query.selector, |_| true)?;
+    let rendered = render_builtin_gateway(&view);
+    let observed = Observations {
+        now: Some(now.as_second()),
+        diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
+        ..Observations::default()
+    };
+    Ok(torii_explain::explain_observed(
+        &view,
+        &query.request,
+        &observed,
+    ))
 }
 
 /// Explains how a sidecar in `documents` would handle an outbound request.
@@ -140,7 +153,11 @@ pub fn explain_outbound(
     zone: Option<&str>,
 ) -> Result<OutboundExplanation, OfflineError> {
     let view = torii_explain::OutboundContext::new(&build_index(documents, zone)?, query)?;
-    Ok(torii_explain::explain_outbound(&view, query))
+    Ok(torii_explain::explain_outbound(
+        &view,
+        query,
+        &Observations::default(),
+    ))
 }
 
 /// Builds the index that results from applying all documents.

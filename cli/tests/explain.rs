@@ -81,3 +81,67 @@ fn exit_code_reports_whether_route_matches() {
         );
     }
 }
+
+/// The specification's cross-mesh gateway, and a client in another mesh without a transparent proxy.
+const CROSS_MESH: &str = "
+{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+---
+{type: Mesh, name: other, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+---
+{type: Dataplane, mesh: other, name: client, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: client}}],
+  outbound: [{port: 33033, tags: {kuma.io/service: entry, kuma.io/mesh: default}}]}}
+---
+{type: Dataplane, mesh: default, name: entry-1, networking: {address: 10.0.0.2, gateway: {type: BUILTIN, tags: {kuma.io/service: entry}}}}
+---
+{type: MeshGateway, mesh: default, name: entry, selectors: [{match: {kuma.io/service: entry}}],
+  conf: {listeners: [{port: 8080, protocol: HTTP, crossMesh: true, hostname: default.mesh}]}}
+---
+{type: MeshGatewayRoute, mesh: default, name: api, selectors: [{match: {kuma.io/service: entry}}], conf: {http: {rules: [
+  {matches: [{path: {match: PREFIX, value: /api}}], backends: [{destination: {kuma.io/service: backend}}]}]}}}
+";
+
+#[test]
+fn cross_mesh_request_is_explained_from_both_sides() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, CROSS_MESH).unwrap();
+    let (route, url) = ("MeshGatewayRoute default/api", "http://localhost:33033");
+    for (arguments, code, expected) in [
+        (
+            format!("{url}/api --from client -m other"),
+            3,
+            "send Host: default.mesh",
+        ),
+        (
+            format!("{url}/api --from other/client -H host:default.mesh"),
+            0,
+            route,
+        ),
+        (
+            format!("{url}/x --from other/client -H host:default.mesh"),
+            3,
+            "404",
+        ),
+        (
+            format!("{url}/api --from other/client -m default"),
+            2,
+            "remove --mesh",
+        ),
+        (
+            "http://default.mesh:8080/api --gateway entry".to_owned(),
+            0,
+            route,
+        ),
+        (
+            "http://default.mesh:8080/api --proxy entry-1 -m default".to_owned(),
+            0,
+            route,
+        ),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_torii"));
+        command.args(["explain", "-f"]).arg(file.path());
+        let output = command.args(arguments.split(' ')).output().unwrap();
+        let printed = text(&output.stdout) + &text(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{arguments}: {printed}");
+        assert!(printed.contains(expected), "{arguments}: {printed}");
+    }
+}

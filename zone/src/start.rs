@@ -258,6 +258,7 @@ impl Components {
         let server_info = Arc::new(ServerInfo::for_current_process(&config.name));
         let queries = ProxyQueryHandler {
             zone: config.name.as_str().into(),
+            status_table: status_table.clone(),
             engine: handle.clone(),
             snapshots: snapshots.clone(),
             endpoint_health: endpoint_health.clone(),

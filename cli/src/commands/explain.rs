@@ -1,23 +1,22 @@
 //! `torii explain`.
 
+mod evaluator;
+
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
-use torii_api_types::explain::{
-    ExplainRequest, Explanation, GatewayRequest, GatewaySelector, OutboundQuery, RequestOutcome,
-    ResponseSource,
-};
+use torii_api_types::explain::{ExplainRequest, GatewayRequest, GatewaySelector, OutboundQuery};
 use torii_mesh::ProxyId;
 use torii_resource::format::ParseMode;
 
 use crate::error::{Exit, Failure};
-use crate::offline;
 use crate::output::{OutputFormat, Terminal, error, explanation, print, print_document};
 use torii_client::context::ConnectionFlags;
 
 use super::manifests::Manifests;
 use super::{connect, proxy_arg};
+use evaluator::Evaluator;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,11 +29,14 @@ The gateway's zone evaluates the request against the current configuration; no t
 forwards the query to --zone NAME, or to the first zone with a matching gateway. If the global control plane is down,
 query the zone directly with --context ZONE. With -f, only the given files are used, as in `torii translate`.
 
-Endpoint health comes from the load reports of the gateway's Envoy. ProxyTemplates are listed but not evaluated.
+The outcome accounts for proxies that are down, TrafficPermissions, the hostnames and dates of certificates, what a
+ProxyTemplate removes, and backends that fail according to Envoy's load reports. Other ProxyTemplate changes are only listed.
 A URL without a port selects the gateway's port 80 or 443, or else its only HTTP or HTTPS port.
-With --from, the request comes from the application behind a sidecar and can use mesh hostnames.
+With --from, the request comes from the application behind a sidecar and can use mesh hostnames. It is followed
+into a cross-mesh gateway.
 
-Exit codes: 0 a route matches (with --from: a service can respond), 3 no route matches, 1 error.";
+Exit codes: 0 a route or one of its backends can respond, 3 the request fails, 1 error. With -f, a gateway's backend that
+has no Dataplane in the files is assumed to exist.";
 
 /// Explain which route matches a request, why others do not, and what happens to it
 #[derive(Args, Debug)]
@@ -60,18 +62,17 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "NAME")]
     gateway: Option<String>,
 
-    /// Mesh of the gateway
+    /// Mesh of the gateway or proxy [default for --proxy and --from: default]
     #[arg(short, long, value_name = "NAME")]
     mesh: Option<String>,
 
     /// Dataplane of the gateway that receives the request
-    #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse, conflicts_with = "mesh")]
-    proxy: Option<ProxyId>,
+    #[arg(long, value_name = "[MESH/]NAME")]
+    proxy: Option<String>,
 
-    /// Explain an outbound request through this sidecar instead of a gateway; MESH defaults to
-    /// default
-    #[arg(long, value_name = "[MESH/]NAME", value_parser = parse_sidecar, conflicts_with_all = ["mesh", "gateway", "proxy", "sni"])]
-    from: Option<ProxyId>,
+    /// Explain an outbound request through this sidecar instead of a gateway
+    #[arg(long, value_name = "[MESH/]NAME", conflicts_with_all = ["gateway", "proxy", "sni"])]
+    from: Option<String>,
 
     /// Use resources from this file or directory (- for standard input) instead of a control plane
     #[arg(short = 'f', long = "file", value_name = "FILE")]
@@ -103,53 +104,92 @@ enum TextFormat {
 
 impl Explain {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        if let Some(from) = &self.from {
-            return self.run_outbound(from, terminal).await;
-        }
-        let query = self.query();
-        let explanation = match self.read_manifests(terminal)? {
-            None => {
-                let client = connect(&self.connection, terminal)?;
-                client.explain(&query, self.zone.as_deref()).await?
-            }
-            Some(manifests) => {
-                offline::explain(manifests.documents(), &query, self.zone.as_deref())?
-            }
-        };
-        let text = || explanation::render(&explanation, terminal.color_stdout);
-        self.print_explanation(&explanation, text)?;
-        Ok(exit_code(&explanation))
-    }
-
-    /// Explains an outbound request through a sidecar.
-    async fn run_outbound(&self, from: &ProxyId, terminal: Terminal) -> Result<Exit, Failure> {
-        if self.zone.is_some() && self.files.is_empty() {
+        if self.from.is_some() && self.zone.is_some() && self.files.is_empty() {
             return Err(Failure::Usage(
                 "--zone with --from requires -f; without files, the sidecar's own zone is used"
                     .to_owned(),
             ));
         }
-        let query = OutboundQuery {
-            mesh: from.mesh.clone(),
-            proxy: from.name.clone(),
-            host: self.request.host().to_owned(),
-            request: self.request(),
+        let proxy = self.from.as_ref().or(self.proxy.as_ref());
+        let proxy = proxy.map(|name| self.proxy_id(name)).transpose()?;
+        let evaluator = match self.read_manifests(terminal)? {
+            Some(manifests) => Evaluator::Files(manifests, self.zone.clone()),
+            None => Evaluator::ControlPlane(connect(&self.connection, terminal)?),
         };
-        let explanation = match self.read_manifests(terminal)? {
-            None => {
-                let client = connect(&self.connection, terminal)?;
-                client.explain_outbound(&query).await?
+        let is_served = match proxy {
+            Some(proxy) if self.from.is_some() => {
+                self.run_outbound(&evaluator, proxy, terminal).await?
             }
-            Some(manifests) => {
-                offline::explain_outbound(manifests.documents(), &query, self.zone.as_deref())?
-            }
+            proxy => self.run_gateway(&evaluator, proxy, terminal).await?,
         };
-        let text = || explanation::render_client(&explanation, terminal.color_stdout);
-        self.print_explanation(&explanation, text)?;
-        Ok(match explanation.outcome.is_served() {
+        Ok(match is_served {
             true => Exit::Success,
             false => Exit::NotServed,
         })
+    }
+
+    /// Explains a request to a gateway, and returns whether it is served.
+    async fn run_gateway(
+        &self,
+        evaluator: &Evaluator,
+        proxy: Option<ProxyId>,
+        terminal: Terminal,
+    ) -> Result<bool, Failure> {
+        let (mesh, proxy) = proxy.map(|proxy| (proxy.mesh, proxy.name)).unzip();
+        let query = ExplainRequest {
+            selector: GatewaySelector {
+                mesh: mesh.or_else(|| self.mesh.clone()),
+                gateway: self.gateway.clone(),
+                proxy,
+            },
+            request: self.request(),
+        };
+        let explanation = evaluator.gateway(&query, self.zone.as_deref()).await?;
+        let text = || explanation::render(&explanation, terminal.color_stdout);
+        self.print_explanation(&explanation, text)?;
+        Ok(evaluator.is_served(&explanation))
+    }
+
+    /// Explains an outbound request through a sidecar, and returns whether it is served.
+    async fn run_outbound(
+        &self,
+        evaluator: &Evaluator,
+        from: ProxyId,
+        terminal: Terminal,
+    ) -> Result<bool, Failure> {
+        let query = OutboundQuery {
+            mesh: from.mesh,
+            proxy: from.name,
+            host: self.request.host().to_owned(),
+            request: self.request(),
+        };
+        let path = evaluator.outbound(&query).await?;
+        let text = || {
+            let mut text = explanation::render_client(&path.sidecar, terminal.color_stdout);
+            for gateway in &path.gateways {
+                text += "\nat the cross-mesh gateway:\n";
+                text += &explanation::render(gateway, terminal.color_stdout);
+            }
+            text
+        };
+        self.print_explanation(&path, text)?;
+        Ok(path.sidecar.outcome.is_served())
+    }
+
+    /// Resolves a Dataplane's `[MESH/]NAME` with `--mesh`.
+    fn proxy_id(&self, text: &str) -> Result<ProxyId, Failure> {
+        let mesh = self.mesh.as_deref();
+        let id = match text.contains('/') {
+            true => proxy_arg::parse(text),
+            false => proxy_arg::parse(&format!("{}/{text}", mesh.unwrap_or("default"))),
+        };
+        let id = id.map_err(|error| Failure::Usage(format!("invalid proxy '{text}': {error}")))?;
+        match mesh.filter(|mesh| *mesh != id.mesh) {
+            Some(mesh) => Err(Failure::Usage(format!(
+                "proxy {id} is not in mesh {mesh}; remove --mesh"
+            ))),
+            None => Ok(id),
+        }
     }
 
     /// Reads the files given with `-f`. Returns `None` if there are none and a zone must be
@@ -197,37 +237,6 @@ impl Explain {
             request.server_name.clone_from(&self.sni);
         }
         request
-    }
-
-    fn query(&self) -> ExplainRequest {
-        let proxy = self.proxy.as_ref();
-        ExplainRequest {
-            selector: GatewaySelector {
-                mesh: proxy
-                    .map(|proxy| proxy.mesh.clone())
-                    .or_else(|| self.mesh.clone()),
-                gateway: self.gateway.clone(),
-                proxy: proxy.map(|proxy| proxy.name.clone()),
-            },
-            request: self.request(),
-        }
-    }
-}
-
-/// Parses a Dataplane's `[MESH/]NAME`.
-fn parse_sidecar(text: &str) -> Result<ProxyId, String> {
-    match text.contains('/') {
-        true => proxy_arg::parse(text),
-        false => proxy_arg::parse(&format!("default/{text}")),
-    }
-}
-
-/// Returns success if a route handled the request.
-fn exit_code(explanation: &Explanation) -> Exit {
-    match &explanation.outcome {
-        RequestOutcome::Forwarded(_) | RequestOutcome::Connected { .. } => Exit::Success,
-        RequestOutcome::Answered(response) if response.by == ResponseSource::Route => Exit::Success,
-        _ => Exit::NotServed,
     }
 }
 

@@ -30,11 +30,9 @@ pub(crate) fn render(explanation: &Explanation, color: bool) -> String {
     let url = format!("{}://{}{}", request.scheme, request.host, request.path);
     writer.line("request", &format!("{} {url}", request.method), None);
     let gateway = explanation.gateway.as_deref().unwrap_or("none");
-    writer.line(
-        "gateway",
-        gateway,
-        Some(&format!("as served by {}", explanation.proxy)),
-    );
+    let proxy = format!("as served by {}", explanation.proxy);
+    let has_proxy = !explanation.proxy.is_empty();
+    writer.line("gateway", gateway, has_proxy.then_some(&proxy));
     writer.step("listener", &explanation.listener);
     writer.step("filter chain", &explanation.filter_chain);
     writer.step("virtual host", &explanation.virtual_host);
@@ -95,13 +93,32 @@ impl ExplanationWriter {
                 let summary = TextStyle::Bad.apply("no connection", self.color);
                 self.line("outcome", &summary, Some(reason));
             }
+            RequestOutcome::NotServed { reason } => {
+                let summary = TextStyle::Bad.apply("not served", self.color);
+                self.line("outcome", &summary, Some(reason));
+            }
             RequestOutcome::Answered(reply) => self.local_reply(reply),
-            RequestOutcome::Forwarded(forwarded) => self.forwarded(forwarded),
+            RequestOutcome::Forwarded(forwarded) => {
+                self.line(
+                    "outcome",
+                    &self.summary("forwarded", outcome.is_served()),
+                    None,
+                );
+                self.forwarded(forwarded);
+            }
             RequestOutcome::Connected { backends } => {
-                let summary = TextStyle::Good.apply("connected", self.color);
+                let summary = self.summary("connected", outcome.is_served());
                 self.line("outcome", &summary, Some("TCP proxy to a backend"));
                 self.backends(backends);
             }
+        }
+    }
+
+    /// Returns `success` if a backend can respond.
+    fn summary(&self, success: &str, is_served: bool) -> String {
+        match is_served {
+            true => TextStyle::Good.apply(success, self.color),
+            false => TextStyle::Bad.apply("no backend can respond", self.color),
         }
     }
 
@@ -124,8 +141,6 @@ impl ExplanationWriter {
     }
 
     fn forwarded(&mut self, forwarded: &Forwarded) {
-        let summary = TextStyle::Good.apply("forwarded", self.color);
-        self.line("outcome", &summary, None);
         self.line("upstream host", &forwarded.host, None);
         self.line("upstream path", &forwarded.path, None);
         self.backends(&forwarded.backends);
@@ -228,7 +243,7 @@ fn format_backend(backend: &BackendTrace) -> String {
     if let Some(problem) = &backend.problem {
         let response = problem
             .status
-            .map_or_else(|| "closed".to_owned(), |status| status.to_string());
+            .map_or_else(|| "fails".to_owned(), |status| status.to_string());
         text += &format!(": {response}, {}", problem.reason);
     }
     text

@@ -12,8 +12,8 @@ use utoipa::ToSchema;
 pub use outbound::{OutboundExplanation, OutboundOutcome, OutboundQuery};
 pub use request::{GatewayRequest, UrlError, default_port, host_and_port};
 pub use trace::{
-    BackendProblem, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, Explanation,
-    Forwarded, HeaderLine, LocalReply, MirrorTrace, NormalizedRequest, RequestLimits,
+    BackendProblem, BackendTrace, Choice, CrossMeshTrace, EditKind, EditTrace, EndpointTrace,
+    Explanation, Forwarded, HeaderLine, LocalReply, MirrorTrace, NormalizedRequest, RequestLimits,
     RequestOutcome, ResponseSource, RouteChoice, RouteStep, TraceStep,
 };
 

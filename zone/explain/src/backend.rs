@@ -67,11 +67,7 @@ pub(crate) fn traces(
 /// Describes the failure of a TCP backend, for which the connection is closed.
 pub(crate) fn closed_connection(failure: BackendFailure) -> BackendProblem {
     let (BackendFailure::NoCluster(reason) | BackendFailure::NoEndpoints(reason)) = failure;
-    BackendProblem {
-        status: None,
-        reason: reason.to_owned(),
-        response_edits: Vec::new(),
-    }
+    BackendProblem::new(reason)
 }
 
 /// Creates a trace with only the cluster and its share of the total weight.

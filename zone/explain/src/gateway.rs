@@ -11,12 +11,31 @@ use crate::action::{self, MatchedRoute};
 use crate::select::{self, Selected};
 use crate::{backend, normalize};
 
-/// Explains how `gateway` handles `request`, leaving [`Explanation::proxy`] empty. Also returns the
-/// names of the route table and the clusters that the request reaches.
-pub fn evaluate<'a>(
+/// The nodes of the IR that a request reaches.
+#[derive(Debug, Default)]
+pub(crate) struct Reached<'a> {
+    pub(crate) chain: Option<&'a ir::Chain>,
+    pub(crate) route: Option<&'a ir::Route>,
+    /// In the order of the outcome's backends.
+    pub(crate) backends: &'a [ir::Backend],
+    listener: Option<&'a str>,
+    route_table: Option<&'a str>,
+}
+
+impl Reached<'_> {
+    /// Returns whether the request reaches the listener, route table or cluster with this name.
+    pub(crate) fn includes(&self, name: &str) -> bool {
+        let mut backends = self.backends.iter();
+        [self.listener, self.route_table].contains(&Some(name))
+            || backends.any(|backend| backend.target.cluster() == name)
+    }
+}
+
+/// Explains how `gateway` handles `request`, leaving [`Explanation::proxy`] empty.
+pub(crate) fn evaluate<'a>(
     gateway: &'a ir::Gateway,
     request: &GatewayRequest,
-) -> (Explanation, Vec<&'a str>) {
+) -> (Explanation, Reached<'a>) {
     let mut explanation = Explanation {
         gateway: gateway
             .source
@@ -25,7 +44,7 @@ pub fn evaluate<'a>(
         request: NormalizedRequest::from_request(request),
         ..Explanation::default()
     };
-    let mut reached = Vec::new();
+    let mut reached = Reached::default();
     explanation.outcome = evaluate_connection(gateway, request, &mut explanation, &mut reached);
     explanation
         .notes
@@ -38,13 +57,14 @@ fn evaluate_connection<'a>(
     gateway: &'a ir::Gateway,
     request: &GatewayRequest,
     explanation: &mut Explanation,
-    reached: &mut Vec<&'a str>,
+    reached: &mut Reached<'a>,
 ) -> RequestOutcome {
     let Selected { step, value: found } = select::listener(request, &gateway.listeners);
     explanation.listener = step;
     let Some(listener) = found else {
         return select::no_listener(request, &explanation.listener);
     };
+    reached.listener = Some(&listener.name);
     if let Some(closed) = select::tls_mismatch(request, listener) {
         return closed;
     }
@@ -55,20 +75,20 @@ fn evaluate_connection<'a>(
             reason: "no filter chain matches the server name".to_owned(),
         };
     };
+    reached.chain = Some(chain);
+    if chain.tls == ir::DownstreamTls::Mesh {
+        let note = "this is a cross-mesh listener, so the request must come through the sidecar of a mesh with mTLS; a direct connection is closed";
+        explanation.notes.push(note.to_owned());
+    }
     match &chain.traffic {
         Traffic::Tcp(route) => {
-            reached.extend(
-                route
-                    .backends
-                    .iter()
-                    .map(|backend| backend.target.cluster()),
-            );
+            reached.backends = &route.backends;
             RequestOutcome::Connected {
                 backends: backend::traces(gateway, &route.backends, backend::closed_connection),
             }
         }
         Traffic::Http { route_table } => {
-            reached.push(route_table);
+            reached.route_table = Some(route_table);
             match gateway.route_tables.get(route_table) {
                 Some(table) => evaluate_request(gateway, table, request, explanation, reached),
                 None => not_found("the route table does not exist"),
@@ -83,7 +103,7 @@ fn evaluate_request<'a>(
     table: &'a ir::RouteTable,
     request: &GatewayRequest,
     explanation: &mut Explanation,
-    reached: &mut Vec<&'a str>,
+    reached: &mut Reached<'a>,
 ) -> RequestOutcome {
     let mut headers = match normalize::normalize_request(request) {
         Ok(headers) => headers,
@@ -118,13 +138,9 @@ fn evaluate_request<'a>(
     let Some(route) = found else {
         return not_found("no route in the virtual host matches");
     };
+    reached.route = Some(route);
     if let Action::Forward(forward) = &route.rule.action {
-        reached.extend(
-            forward
-                .backends
-                .iter()
-                .map(|backend| backend.target.cluster()),
-        );
+        reached.backends = &forward.backends;
     }
     let matched = MatchedRoute {
         gateway,

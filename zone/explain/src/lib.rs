@@ -5,6 +5,8 @@
 //! headers and query parameters, header mutation and redirects. The conformance tests check that
 //! behavior against a real Envoy.
 //!
+//! [`Observations`] add what the IR does not show, such as a disconnected proxy or a failing backend.
+//!
 //! The model assumes HTTP/1.1 and has no client address, so it does not cover headers that Envoy
 //! generates per connection or request (`x-forwarded-for`, `x-request-id`, …).
 //!
@@ -13,6 +15,7 @@
 
 mod action;
 mod backend;
+mod certificate;
 mod gateway;
 mod header_mutation;
 mod header_value;
@@ -20,6 +23,7 @@ mod headers;
 mod limits;
 mod matching;
 mod normalize;
+mod observations;
 mod outbound;
 mod pattern;
 mod query;
@@ -29,6 +33,6 @@ mod tests;
 mod truncate;
 mod view;
 
-pub use gateway::evaluate;
+pub use observations::{EndpointFailure, Observations};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
-pub use view::{GatewaySelectorError, explain, select_gateway};
+pub use view::{GatewaySelectorError, explain, explain_observed, select_gateway};

@@ -41,7 +41,7 @@ pub(crate) fn for_request(
 
 fn describe_rate_limit(limit: &ir::RateLimit) -> String {
     format!(
-        "{} requests per {} across all clients, then status {} ({})",
+        "{} requests per {} for this route on each proxy, shared by all clients, then status {} ({})",
         limit.requests,
         limit.interval,
         limit.status.unwrap_or(429),

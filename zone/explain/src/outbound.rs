@@ -29,11 +29,17 @@ use torii_translate::upstream::cluster::{self, ClusterSpec};
 use torii_translate::upstream::policies::PolicySource;
 
 use crate::backend;
+use crate::observations::Observations;
 
 pub use context::{OutboundContext, OutboundQueryError};
 
-/// Explains how a sidecar handles an outbound request from its application.
-pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> OutboundExplanation {
+/// Explains how a sidecar handles an outbound request from its application, given what was
+/// `observed`.
+pub fn explain_outbound(
+    context: &OutboundContext,
+    query: &OutboundQuery,
+    observed: &Observations<'_>,
+) -> OutboundExplanation {
     let view = &context.view;
     let mut report = Diagnostics::default();
     let mut explanation = OutboundExplanation {
@@ -41,7 +47,10 @@ pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> Out
         request: NormalizedRequest::from_request(&query.request),
         ..OutboundExplanation::default()
     };
-    explanation.outcome = evaluate_request(context, query, &mut explanation, &mut report);
+    explanation.outcome = match observed.proxy_failure.clone() {
+        Some(reason) => OutboundOutcome::Refused { reason },
+        None => evaluate_request((context, observed), query, &mut explanation, &mut report),
+    };
     let (errors, _) = report.finish();
     let errors = errors.iter().map(ToString::to_string);
     explanation.notes.extend(errors);
@@ -50,7 +59,7 @@ pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> Out
 
 /// Runs the steps in order until one determines the outcome.
 fn evaluate_request(
-    context: &OutboundContext,
+    (context, observed): (&OutboundContext, &Observations<'_>),
     query: &OutboundQuery,
     explanation: &mut OutboundExplanation,
     report: &mut Diagnostics,
@@ -97,7 +106,7 @@ fn evaluate_request(
         return no_listener_outcome(view, redirected, hostname, (address, port));
     };
     explanation.listener = Some(outbound.listener_name());
-    route_outcome(view, outbound, query, explanation, report)
+    route_outcome((context, observed), outbound, query, explanation, report)
 }
 
 /// Looks up a mesh hostname among those that the sidecar resolves for its application.
@@ -193,7 +202,7 @@ fn no_listener_outcome(
 
 /// Returns the outcome for a connection that an outbound listener accepts.
 fn route_outcome(
-    view: &SidecarView,
+    (context, observed): (&OutboundContext, &Observations<'_>),
     outbound: ServedOutbound<'_>,
     query: &OutboundQuery,
     explanation: &mut OutboundExplanation,
@@ -202,6 +211,7 @@ fn route_outcome(
     let refused = |reason: &str| OutboundOutcome::Refused {
         reason: reason.to_owned(),
     };
+    let view = &context.view;
     let tag_sets = view.proxy.tag_sets();
     let Some(client) = OutboundResolver::new(view, &tag_sets) else {
         return refused("the proxy has no outbounds");
@@ -231,7 +241,14 @@ fn route_outcome(
         .sum();
     let backends = destinations.iter().map(|share| {
         let trace = backend::share(&share.cluster, share.weight, total);
-        trace_endpoints(view, &client, share, trace, protocol.is_http(), report)
+        trace_endpoints(
+            (context, observed),
+            &client,
+            share,
+            trace,
+            protocol.is_http(),
+            report,
+        )
     });
     OutboundOutcome::Sent {
         backends: backends.collect(),
@@ -240,7 +257,7 @@ fn route_outcome(
 
 /// Adds a destination's endpoints to its trace, and the reason if the request would fail.
 fn trace_endpoints(
-    view: &SidecarView,
+    (context, observed): (&OutboundContext, &Observations<'_>),
     client: &OutboundResolver<'_>,
     share: &WeightedDestination,
     trace: BackendTrace,
@@ -298,15 +315,25 @@ fn trace_endpoints(
         // permissions.
         (None, Some(_)) => None,
         (None, None) if info.kind == UpstreamKind::External => None,
-        (None, None) => denial_reason(view, &endpoints),
+        (None, None) => denial_reason(&context.view, &endpoints),
     };
+    let failure = || observed.backend_failure(share.service(), endpoints.iter().copied());
+    let problem = reason
+        .map(problem)
+        .or_else(|| failure().map(BackendProblem::new));
+    let zones = endpoints
+        .iter()
+        .map(|endpoint| endpoint.zone().unwrap_or(&upstreams.zone));
+    let zone = zones.min_by_key(|zone| **zone != *upstreams.zone);
+    let gateway = share.mesh.as_deref().zip(zone);
     BackendTrace {
+        gateway: gateway.and_then(|at| context.cross_mesh_listener(at, &share.destination)),
         endpoints: endpoints.len(),
         addresses: endpoints
             .into_iter()
             .map(|endpoint| backend::endpoint_trace(endpoint, &upstreams.zone))
             .collect(),
-        problem: reason.map(problem),
+        problem,
         ..trace
     }
 }

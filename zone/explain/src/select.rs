@@ -100,15 +100,17 @@ fn uses_tls(listener: &Listener) -> bool {
     })
 }
 
-/// Returns a closed connection if the client and the listener disagree on TLS, or if the listener
-/// requires mesh mTLS.
+/// Returns a closed connection if the client and the listener disagree on TLS. The client of a
+/// cross-mesh listener is an application whose sidecar adds mTLS.
 pub(crate) fn tls_mismatch(
     request: &GatewayRequest,
     listener: &Listener,
 ) -> Option<RequestOutcome> {
     let first = listener.chains.first()?;
     let reason = match (request.tls, uses_tls(listener)) {
-        _ if first.tls == DownstreamTls::Mesh => "cross-mesh listener: accepts mesh mTLS only",
+        (true, _) if first.tls == DownstreamTls::Mesh => {
+            "a cross-mesh listener accepts only mesh mTLS; use http://, because the client's sidecar encrypts the traffic itself"
+        }
         // A TCP listener accepts any payload.
         (_, false) if matches!(first.traffic, Traffic::Tcp(_)) => return None,
         (true, false) => "the client uses TLS, but the listener does not",

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use torii_api_types::explain::{Explanation, GatewayRequest, GatewaySelector};
+use torii_api_types::explain::{Explanation, GatewayRequest, GatewaySelector, RequestOutcome};
 use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_translate::Translator;
 
 use crate::gateway::evaluate;
+use crate::observations::Observations;
 
 /// Error returned when a selector does not identify exactly one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,13 +24,14 @@ pub enum GatewaySelectorError {
 }
 
 /// Returns the view of the selected proxy. If several proxies of one MeshGateway match, returns
-/// the first by mesh and name.
+/// the first by name that `is_working`, or else the first.
 ///
 /// # Errors
 /// Returns an error if no proxy matches, or if proxies of several MeshGateways match.
 pub fn select_gateway(
     index: &Index,
     selector: &GatewaySelector,
+    is_working: impl Fn(&ProxyId) -> bool,
 ) -> Result<GatewayView, GatewaySelectorError> {
     let mut found: BTreeMap<String, GatewayView> = BTreeMap::new();
     for id in index.proxies().filter(|id| matches_id(selector, id)) {
@@ -41,8 +43,12 @@ pub fn select_gateway(
         }
         let name = gateway.map(|key| format!("{}/{}", key.mesh, key.name));
         // A proxy without a MeshGateway matches only if it is selected by name.
-        if let Some(name) = name.or_else(|| selector.proxy.clone()) {
-            found.entry(name).or_insert(view);
+        let Some(name) = name.or_else(|| selector.proxy.clone()) else {
+            continue;
+        };
+        let is_better = |best: &GatewayView| !is_working(&best.proxy.id) && is_working(id);
+        if found.get(&name).is_none_or(is_better) {
+            found.insert(name, view);
         }
     }
     if found.len() > 1 {
@@ -59,19 +65,36 @@ fn matches_id(selector: &GatewaySelector, id: &ProxyId) -> bool {
     field_matches(&selector.mesh, &id.mesh) && field_matches(&selector.proxy, &id.name)
 }
 
-/// Explains how the gateway in `view` handles `request`.
+/// Explains how the gateway in `view` handles `request` if all of its configuration is in effect.
+pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
+    explain_observed(view, request, &Observations::default())
+}
+
+/// Explains how the gateway in `view` handles `request`, given what was `observed`.
 ///
 /// The notes include the gateway's errors, except those of route tables and clusters that the
 /// request does not reach, and the warnings about its listeners.
-pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
+pub fn explain_observed(
+    view: &GatewayView,
+    request: &GatewayRequest,
+    observed: &Observations<'_>,
+) -> Explanation {
     let translation = Translator::default().translate(&view.group);
     let gateway = &translation.gateway;
     let (mut explanation, reached) = evaluate(gateway, request);
     explanation.proxy = view.proxy.id.to_string();
+    observed.apply((gateway, &reached), request, &mut explanation.outcome);
+    // A proxy without a usable address has no listeners.
+    let mut diagnostics = observed.diagnostics.iter();
+    let dataplane = view.proxy.id.key();
+    if let Some(outage) = diagnostics.find(|item| item.is_outage() && item.resource == dataplane) {
+        let reason = format!("{dataplane}: {}: {}", outage.field, outage.reason);
+        explanation.outcome = RequestOutcome::NotServed { reason };
+    }
     let errors = translation.errors.iter().filter(|error| {
         let name = error.xds_name.as_str();
         let exists = gateway.route_tables.contains_key(name) || gateway.clusters.contains_key(name);
-        !exists || reached.contains(&name)
+        !exists || reached.includes(name)
     });
     let notes = translation.notes.iter().filter(|note| {
         gateway
@@ -127,7 +150,7 @@ mod tests {
             gateway: gateway.map(str::to_owned),
             proxy: proxy.map(str::to_owned),
         };
-        super::select_gateway(&index(), &selector).map(|view| view.proxy.id.name.clone())
+        super::select_gateway(&index(), &selector, |_| false).map(|view| view.proxy.id.name.clone())
     }
 
     #[test]
@@ -135,6 +158,16 @@ mod tests {
         assert_eq!(select(None, Some("one"), None).as_deref(), Ok("proxy-a"));
         assert_eq!(select(None, None, Some("other")).as_deref(), Ok("other"));
         assert_eq!(select(None, None, Some("alone")).as_deref(), Ok("alone"));
+    }
+
+    #[test]
+    fn working_proxy_is_preferred() {
+        let selector = GatewaySelector {
+            gateway: Some("one".to_owned()),
+            ..GatewaySelector::default()
+        };
+        let view = super::select_gateway(&index(), &selector, |id| id.name == "proxy-b");
+        assert_eq!(view.unwrap().proxy.id.name, "proxy-b");
     }
 
     #[test]

@@ -23,6 +23,13 @@ pub struct Diagnostic {
     pub category: Category,
 }
 
+impl Diagnostic {
+    /// Returns whether the listener, route or backend at `field` serves no traffic.
+    pub fn is_outage(&self) -> bool {
+        self.severity == Severity::Outage
+    }
+}
+
 /// Deduplicated errors and warnings (notes).
 #[derive(Debug, Default)]
 pub struct Diagnostics {

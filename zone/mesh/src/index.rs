@@ -323,6 +323,12 @@ impl Index {
             .unresolved_reason(&id.mesh, name, &self.meshes, &self.context)
     }
 
+    /// Returns the MeshGateways of a mesh, whether or not they select a proxy in this zone.
+    pub fn mesh_gateways(&self, mesh: &str) -> impl Iterator<Item = &Arc<crate::Gateway>> {
+        let mesh = self.meshes.get(mesh).into_iter();
+        mesh.flat_map(|mesh| mesh.tables().gateways.iter())
+    }
+
     /// Returns the view of a zone ingress, or `None` if `id` is not an ingress of this zone.
     pub fn ingress(&self, id: &ProxyId) -> Option<IngressView> {
         let proxy = self.local_ingress(id)?.clone();

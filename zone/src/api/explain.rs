@@ -1,7 +1,7 @@
 //! Serves `torii explain`: how a gateway or sidecar of this zone routes a request.
 //!
-//! It uses the engine's current view of the proxy, so the proxy need not be connected. If it is,
-//! the endpoint health that it reported is included.
+//! It evaluates the engine's current view of the proxy, and corrects the result with the state of
+//! the proxies and the endpoint health that they report.
 
 use std::fmt::Display;
 
@@ -10,12 +10,17 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use torii_ads::{ProxyStatus, ProxyStatusTable};
 use torii_api::Problem;
 use torii_api_types::explain::{ExplainRequest, OutboundQuery};
 use torii_explain::{
-    GatewaySelectorError, OutboundContext, explain, explain_outbound, select_gateway,
+    GatewaySelectorError, Observations, OutboundContext, explain_observed, explain_outbound,
+    select_gateway,
 };
-use torii_runtime::blocking_pool;
+use torii_ir::Endpoint;
+use torii_mesh::ProxyId;
+use torii_render::render_gateway;
+use torii_runtime::{blocking_pool, clock};
 
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::health::endpoint_health::{add_health, add_outbound_health};
@@ -29,9 +34,14 @@ impl ProxyQueryHandler {
     /// Returns 404 if no gateway matches, and 400 if several match or the query is malformed.
     pub(crate) async fn explain(&self, query: &[u8]) -> Result<Response, Problem> {
         let ExplainRequest { selector, request } = parse_query(query)?;
+        let statuses = self.status_table.clone();
+        let is_working = move |id: &ProxyId| {
+            let status = statuses.get(id);
+            status.is_some_and(|status| proxy_failure(id, &status).is_none())
+        };
         let view = self
             .engine
-            .query(move |index| select_gateway(index, &selector))
+            .query(move |index| select_gateway(index, &selector, is_working))
             .await;
         let view = view.ok_or_else(|| Problem::internal(TITLE))?;
         let view = view.map_err(|error| match error {
@@ -39,8 +49,20 @@ impl ProxyQueryHandler {
             GatewaySelectorError::Ambiguous(_) => Problem::bad_request(error.to_string()),
         })?;
         let endpoint_health = self.endpoint_health.clone();
+        let statuses = self.status_table.clone();
         run_explain(move || {
-            let mut explanation = explain(&view, &request);
+            let id = &view.proxy.id;
+            let (status, rendered) = (statuses.get(id).unwrap_or_default(), render_gateway(&view));
+            let observed = Observations {
+                now: Some(clock::now().as_second()),
+                proxy_failure: proxy_failure(id, &status),
+                diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
+                rejections: (status.rejections.into_iter())
+                    .map(|rejection| (rejection.resource, rejection.message))
+                    .collect(),
+                endpoint_failure: Some(&|_, endpoint| sidecar_failure(&statuses, endpoint)),
+            };
+            let mut explanation = explain_observed(&view, &request, &observed);
             add_health(&mut explanation, &endpoint_health, &view.proxy.id);
             explanation
         })
@@ -61,8 +83,15 @@ impl ProxyQueryHandler {
         let context = context.ok_or_else(|| Problem::internal(TITLE))?;
         let context = context.map_err(|error| self.not_found(&error))?;
         let endpoint_health = self.endpoint_health.clone();
+        let statuses = self.status_table.clone();
         run_explain(move || {
-            let mut explanation = explain_outbound(&context, &query);
+            let id = &context.view.proxy.id;
+            let observed = Observations {
+                proxy_failure: proxy_failure(id, &statuses.get(id).unwrap_or_default()),
+                endpoint_failure: Some(&|_, endpoint| sidecar_failure(&statuses, endpoint)),
+                ..Observations::default()
+            };
+            let mut explanation = explain_outbound(&context, &query, &observed);
             add_outbound_health(&mut explanation, &endpoint_health, &context.view.proxy.id);
             explanation
         })
@@ -73,6 +102,24 @@ impl ProxyQueryHandler {
         let detail = format!("zone {}: {reason}", self.zone);
         Problem::new(StatusCode::NOT_FOUND, TITLE, detail)
     }
+}
+
+/// Returns why a proxy may not be serving its configuration.
+fn proxy_failure(id: &ProxyId, status: &ProxyStatus) -> Option<String> {
+    let state = match &status.disconnect_reason {
+        _ if status.connected => status.unresponsive.then(|| "is unresponsive".to_owned())?,
+        Some(reason) => format!("is not connected ({reason})"),
+        None => "is not connected".to_owned(),
+    };
+    Some(format!(
+        "proxy {id} {state}; check that it is running, and its log"
+    ))
+}
+
+/// Returns why the proxy in front of an endpoint is down. An endpoint need not have one.
+fn sidecar_failure(statuses: &ProxyStatusTable, endpoint: &Endpoint) -> Option<String> {
+    let id = ProxyId::from_key(&endpoint.source.resource.key())?;
+    proxy_failure(&id, &statuses.get(&id)?)
 }
 
 fn parse_query<T: DeserializeOwned>(query: &[u8]) -> Result<T, Problem> {

@@ -19,6 +19,7 @@ use crate::health::endpoint_health::EndpointHealthTracker;
 pub(crate) struct ProxyQueryHandler {
     /// Zone name.
     pub(crate) zone: Arc<str>,
+    pub(crate) status_table: torii_ads::ProxyStatusTable,
     pub(crate) engine: engine::EngineHandle,
     pub(crate) snapshots: SnapshotCache,
     pub(crate) endpoint_health: EndpointHealthTracker,

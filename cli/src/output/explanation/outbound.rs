@@ -38,10 +38,7 @@ fn write_outcome(outcome: &OutboundOutcome, writer: &mut ExplanationWriter) {
     let color = writer.color;
     match outcome {
         OutboundOutcome::Sent { backends } => {
-            let summary = match outcome.is_served() {
-                true => TextStyle::Good.apply("sent", color),
-                false => TextStyle::Bad.apply("no backend can respond", color),
-            };
+            let summary = writer.summary("sent", outcome.is_served());
             writer.line("outcome", &summary, None);
             writer.endpoints(backends, |_| true);
         }

@@ -114,6 +114,12 @@ pub enum RequestOutcome {
         /// Why the connection fails.
         reason: String,
     },
+    /// The configuration that should handle the request is not in effect, so the response is
+    /// unknown.
+    NotServed {
+        /// The cause and the fix.
+        reason: String,
+    },
     /// The gateway responds without contacting a backend.
     Answered(LocalReply),
     /// The request is forwarded to a backend.
@@ -130,6 +136,31 @@ impl Default for RequestOutcome {
         Self::Closed {
             reason: String::new(),
         }
+    }
+}
+
+impl RequestOutcome {
+    /// Returns the backends that the request can reach.
+    pub fn backends(&self) -> &[BackendTrace] {
+        match self {
+            Self::Forwarded(Forwarded { backends, .. }) | Self::Connected { backends } => backends,
+            Self::Closed { .. } | Self::NotServed { .. } | Self::Answered(_) => &[],
+        }
+    }
+
+    /// Like [`Self::backends`], for changing them.
+    pub fn backends_mut(&mut self) -> &mut [BackendTrace] {
+        match self {
+            Self::Forwarded(Forwarded { backends, .. }) | Self::Connected { backends } => backends,
+            Self::Closed { .. } | Self::NotServed { .. } | Self::Answered(_) => &mut [],
+        }
+    }
+
+    /// Returns `true` if a route responds itself, or at least one of its backends can.
+    pub fn is_served(&self) -> bool {
+        let mut backends = self.backends().iter();
+        matches!(self, Self::Answered(reply) if reply.by == ResponseSource::Route)
+            || backends.any(|backend| backend.problem.is_none())
     }
 }
 
@@ -242,6 +273,22 @@ pub struct BackendTrace {
     pub addresses: Vec<EndpointTrace>,
     /// Why requests to this backend fail, or `None` if it can serve them.
     pub problem: Option<BackendProblem>,
+    /// Set if the backend is a cross-mesh gateway, which routes the request again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<CrossMeshTrace>,
+}
+
+/// The cross-mesh listener that a request is sent to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CrossMeshTrace {
+    /// Mesh of the MeshGateway.
+    pub mesh: String,
+    /// Name of the MeshGateway.
+    pub name: String,
+    /// Port of the listener.
+    pub port: u16,
+    /// A zone that runs the gateway, preferably the client's. Empty if there are no zones.
+    pub zone: String,
 }
 
 /// An endpoint of a backend.
@@ -264,12 +311,23 @@ pub struct EndpointTrace {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendProblem {
-    /// HTTP status code. `None` for TCP, where the connection is closed.
+    /// HTTP status code. `None` if the connection is closed or the response is unknown.
     pub status: Option<u16>,
     /// Cause of the failure.
     pub reason: String,
     /// Mutations of the response headers.
     pub response_edits: Vec<EditTrace>,
+}
+
+impl BackendProblem {
+    /// Creates a problem that does not determine the response.
+    pub fn new(reason: impl Into<String>) -> Self {
+        Self {
+            status: None,
+            reason: reason.into(),
+            response_edits: Vec::new(),
+        }
+    }
 }
 
 /// Destination of mirrored requests.

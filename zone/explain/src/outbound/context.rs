@@ -1,7 +1,10 @@
 //! Collects the inputs for explaining an outbound request.
 
-use torii_api_types::explain::OutboundQuery;
-use torii_mesh::{Index, ProxyId, SidecarView, UnresolvedReason};
+use std::sync::Arc;
+
+use torii_api_types::explain::{CrossMeshTrace, OutboundQuery};
+use torii_mesh::{Gateway, Index, ProxyId, SidecarView, UnresolvedReason};
+use torii_resource::tags::{SERVICE, Tags};
 
 /// Error returned when an [`OutboundQuery`] does not refer to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +24,8 @@ pub struct OutboundContext {
     pub view: SidecarView,
     /// Why the sidecar cannot resolve the hostname, if a resource requests that hostname.
     pub unresolved: Option<UnresolvedReason>,
+    /// The MeshGateways of the meshes that the sidecar's outbounds refer to.
+    gateways: Vec<Arc<Gateway>>,
 }
 
 impl OutboundContext {
@@ -39,9 +44,39 @@ impl OutboundContext {
                 None => OutboundQueryError::NotFound(id),
             });
         };
+        let meshes = view.outbound.iter().flat_map(|view| view.cross_mesh.keys());
+        let gateways = meshes.flat_map(|mesh| index.mesh_gateways(mesh));
         Ok(Self {
+            gateways: gateways.cloned().collect(),
             unresolved: index.unresolved_reason(&id, &hostname(query)),
             view,
+        })
+    }
+
+    /// Returns the first cross-mesh listener of `mesh` that has the service of `destination`, and
+    /// no other value for its other tags. The rest may be tags of the gateway's proxies.
+    pub(super) fn cross_mesh_listener(
+        &self,
+        (mesh, zone): (&str, &str),
+        destination: &Tags,
+    ) -> Option<CrossMeshTrace> {
+        let mut gateways = self.gateways.iter().filter(|item| item.key.mesh == mesh);
+        gateways.find_map(|gateway| {
+            let selector = gateway.selectors.first()?;
+            let mut listeners = gateway.listeners.iter().filter(|item| item.cross_mesh);
+            let listener = listeners.find(|listener| {
+                destination.iter().all(|(key, value)| {
+                    let mut tags = [selector, &listener.tags, &gateway.tags].into_iter();
+                    let own = tags.find_map(|tags| tags.get(key));
+                    own.map_or(key != SERVICE, |own| own == value)
+                })
+            })?;
+            Some(CrossMeshTrace {
+                mesh: mesh.to_owned(),
+                name: gateway.key.name.clone(),
+                port: u16::try_from(listener.port).ok()?,
+                zone: zone.to_owned(),
+            })
         })
     }
 }

@@ -5,6 +5,7 @@ use torii_mesh::Index;
 use torii_render::{DataplaneFeatures, TypeUrl, render_sidecar};
 
 use super::{OutboundContext, OutboundQueryError, explain_outbound};
+use crate::Observations;
 use crate::tests::resource;
 
 const CLIENT: &str = "{type: Dataplane, name: web, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: \
@@ -52,7 +53,8 @@ fn build_query(proxy: &str, url: &str) -> OutboundQuery {
 
 fn explain_url(index: &Index, proxy: &str, url: &str) -> OutboundExplanation {
     let query = build_query(proxy, url);
-    explain_outbound(&OutboundContext::new(index, &query).unwrap(), &query)
+    let context = OutboundContext::new(index, &query).unwrap();
+    explain_outbound(&context, &query, &Observations::default())
 }
 
 fn backends_of(explanation: &OutboundExplanation) -> &[BackendTrace] {
@@ -219,4 +221,43 @@ fn query_rejects_gateway_and_unknown_proxy() {
     ));
     let missing = OutboundContext::new(&index, &build_query("missing", "http://a"));
     assert!(matches!(missing, Err(OutboundQueryError::NotFound(_))));
+}
+
+#[test]
+fn failing_endpoints_and_sidecar_are_not_served() {
+    let query = build_query("web", "http://my_backend.mesh");
+    let context = OutboundContext::new(&index(&[]), &query).unwrap();
+    let dead_backend = Observations {
+        endpoint_failure: Some(&|_, _| Some("unreachable".to_owned())),
+        ..Observations::default()
+    };
+    let dead_sidecar = Observations {
+        proxy_failure: Some("disconnected".to_owned()),
+        ..Observations::default()
+    };
+    for observed in [dead_backend, dead_sidecar] {
+        let explanation = explain_outbound(&context, &query, &observed);
+        assert!(!explanation.outcome.is_served(), "{explanation:?}");
+    }
+}
+
+#[test]
+fn cross_mesh_backend_names_listener_and_zone() {
+    let remote_gateway = "{type: MeshGateway, mesh: beta, name: far, selectors: [{match: {kuma.io/service: far-gw}}], conf: \
+        {listeners: [{port: 81, protocol: HTTP, crossMesh: true, hostname: a.mesh, tags: {side: a}}, \
+        {port: 82, protocol: HTTP, crossMesh: true, hostname: b.mesh, tags: {side: b}}]}}";
+    let ingress = "{type: ZoneIngress, name: north-1, zone: north, networking: {address: 10.9.0.2, port: 10001, \
+        advertisedAddress: 10.9.0.2, advertisedPort: 10001}, availableServices: [{instances: 1, mesh: beta, tags: \
+        {kuma.io/service: far-gw, kuma.io/mesh: beta, kuma.io/zone: north, side: b}}]}";
+    let index = index(&[remote_gateway, ingress]);
+    for (url, expected) in [
+        ("http://default.mesh:9080", Some(("xgw", 9080, "east"))),
+        ("http://b.mesh:82", Some(("far", 82, "north"))),
+        ("http://my_backend.mesh", None),
+    ] {
+        let explanation = explain_url(&index, "web", url);
+        let gateway = backends_of(&explanation)[0].gateway.as_ref();
+        let found = gateway.map(|gateway| (&*gateway.name, gateway.port, &*gateway.zone));
+        assert_eq!(found, expected, "{explanation:?}");
+    }
 }

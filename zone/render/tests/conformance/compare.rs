@@ -22,9 +22,9 @@ pub(crate) fn differences(
 ) -> Vec<String> {
     let mut diffs = Vec::new();
     match &expected.outcome {
-        RequestOutcome::Closed { reason } => diffs.push(format!(
-            "expected a closed connection ({reason}), but Envoy responded"
-        )),
+        RequestOutcome::Closed { reason } | RequestOutcome::NotServed { reason } => diffs.push(
+            format!("expected a closed connection ({reason}), but Envoy responded"),
+        ),
         RequestOutcome::Connected { .. } => {
             diffs.push("unexpected TCP outcome; no listener uses TCP".to_owned())
         }

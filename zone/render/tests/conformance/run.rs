@@ -89,7 +89,7 @@ fn render_snapshot(view: &GatewayView) -> XdsSnapshot {
 /// Returns a label for the request's scheme and outcome.
 fn outcome_label(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
     let outcome = match outcome {
-        RequestOutcome::Closed { .. } => "closed",
+        RequestOutcome::Closed { .. } | RequestOutcome::NotServed { .. } => "closed",
         RequestOutcome::Connected { .. } => "connected",
         RequestOutcome::Forwarded(_) => "forwarded",
         RequestOutcome::Answered(reply) => match reply.by {

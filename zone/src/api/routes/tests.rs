@@ -42,6 +42,7 @@ impl Fixture {
         let state = ZoneRouteState {
             queries: ProxyQueryHandler {
                 zone: "east".into(),
+                status_table: admission.status_table.clone(),
                 engine: admission.engine.clone(),
                 snapshots: admission.snapshots.clone(),
                 endpoint_health: zone.endpoint_health.clone(),

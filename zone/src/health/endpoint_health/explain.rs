@@ -1,7 +1,7 @@
 //! Adds endpoint health to the output of `torii explain`.
 
 use torii_api_types::explain::{
-    BackendTrace, EndpointTrace, Explanation, OutboundExplanation, OutboundOutcome, RequestOutcome,
+    BackendTrace, EndpointTrace, Explanation, OutboundExplanation, OutboundOutcome,
 };
 use torii_ir::name::service_of_cluster;
 use torii_mesh::ProxyId;
@@ -15,12 +15,7 @@ pub(crate) fn add_health(
     tracker: &EndpointHealthTracker,
     proxy: &ProxyId,
 ) {
-    let traces = match &mut explanation.outcome {
-        RequestOutcome::Forwarded(forwarded) => &mut forwarded.backends,
-        RequestOutcome::Connected { backends } => backends,
-        RequestOutcome::Closed { .. } | RequestOutcome::Answered(_) => return,
-    };
-    add_to_traces(traces, tracker, proxy);
+    add_to_traces(explanation.outcome.backends_mut(), tracker, proxy);
 }
 
 /// Adds the endpoint health that `proxy` has reported, if any, to a sidecar's outbound explanation.

@@ -1,0 +1,109 @@
+//! Corrects an explanation with what is actually in effect. The IR describes what a proxy should
+//! do, which is not what happens if the proxy is down, a patch removes a route or a backend fails.
+
+use torii_api_types::explain::{BackendProblem, GatewayRequest, RequestOutcome};
+use torii_ir::{self as ir, Diagnostic};
+
+use crate::gateway::Reached;
+use crate::{backend, certificate};
+
+/// Returns why the proxy's traffic to an endpoint of the named service fails, if it does.
+pub type EndpointFailure<'a> = &'a dyn Fn(&str, &ir::Endpoint) -> Option<String>;
+
+/// What is known about a proxy beyond its IR. By default, nothing is.
+#[derive(Default)]
+#[expect(missing_debug_implementations, reason = "contains a closure")]
+pub struct Observations<'a> {
+    /// The current time in seconds since the Unix epoch, for the dates of certificates.
+    pub now: Option<i64>,
+    /// Why the proxy cannot be relied on at all, such as being disconnected.
+    pub proxy_failure: Option<String>,
+    /// The errors and warnings from rendering the proxy, which `torii status` lists too.
+    pub diagnostics: Vec<Diagnostic>,
+    /// The name of each xDS resource that Envoy rejected, and its error.
+    pub rejections: Vec<(String, String)>,
+    /// Reports failing endpoints.
+    pub endpoint_failure: Option<EndpointFailure<'a>>,
+}
+
+impl Observations<'_> {
+    /// Corrects the outcome of a request that reached these nodes of `gateway`.
+    pub(crate) fn apply(
+        &self,
+        (gateway, reached): (&ir::Gateway, &Reached<'_>),
+        request: &GatewayRequest,
+        outcome: &mut RequestOutcome,
+    ) {
+        if let Some(failure) = self.failure(gateway, reached, request) {
+            *outcome = failure;
+        }
+        for (backend, trace) in reached.backends.iter().zip(outcome.backends_mut()) {
+            let name = backend.target.cluster();
+            let Some(cluster) = gateway.clusters.get(name) else {
+                continue;
+            };
+            if trace.problem.is_none() {
+                let in_mesh = gateway.endpoints.get(name).map(|endpoints| &**endpoints);
+                let endpoints = backend::endpoints(cluster, in_mesh);
+                let reason = self
+                    .outage(&backend.source)
+                    .or_else(|| self.backend_failure(&cluster.service, endpoints));
+                trace.problem = reason.map(BackendProblem::new);
+            }
+        }
+    }
+
+    /// Returns the first failure on the way to the backends.
+    fn failure(
+        &self,
+        gateway: &ir::Gateway,
+        reached: &Reached<'_>,
+        request: &GatewayRequest,
+    ) -> Option<RequestOutcome> {
+        let not_served = |reason| Some(RequestOutcome::NotServed { reason });
+        if let Some(reason) = &self.proxy_failure {
+            return not_served(reason.clone());
+        }
+        let mut rejections = self.rejections.iter();
+        if let Some((name, error)) = rejections.find(|(name, _)| reached.includes(name)) {
+            return not_served(format!(
+                "Envoy rejected the current version of {name}: {error}"
+            ));
+        }
+        let chain = reached.chain?;
+        if let Some(reason) = self.outage(&chain.source) {
+            return not_served(reason);
+        }
+        let server_name = request.server_name.as_deref();
+        if let Some(reason) = certificate::rejection(gateway, chain, server_name, self.now) {
+            return Some(RequestOutcome::Closed { reason });
+        }
+        not_served(self.outage(&reached.route?.source)?)
+    }
+
+    /// Returns why the listener, route or backend from `source` serves no traffic.
+    fn outage(&self, source: &ir::Source) -> Option<String> {
+        let resource = source.resource.key();
+        let found = self.diagnostics.iter().find(|diagnostic| {
+            let rest = diagnostic.field.strip_prefix(&*source.field);
+            diagnostic.is_outage()
+                && diagnostic.resource == resource
+                && matches!(rest, Some("" | ".destination"))
+        });
+        found.map(|diagnostic| diagnostic.reason.clone())
+    }
+
+    /// Returns why the last of these endpoints fails, if all of them do.
+    pub(crate) fn backend_failure<'a>(
+        &self,
+        service: &str,
+        endpoints: impl Iterator<Item = &'a ir::Endpoint>,
+    ) -> Option<String> {
+        let failure = self.endpoint_failure?;
+        let failures = endpoints.map(|endpoint| failure(service, endpoint));
+        failures.collect::<Option<Vec<_>>>()?.pop()
+    }
+}
+
+#[cfg(test)]
+mod tests;
