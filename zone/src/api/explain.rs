@@ -23,7 +23,9 @@ use torii_render::render_gateway;
 use torii_runtime::{blocking_pool, clock};
 
 use crate::api::proxy_query::ProxyQueryHandler;
-use crate::health::endpoint_health::{add_health, add_outbound_health};
+use crate::health::endpoint_health::{
+    DegradedService, add_health, add_outbound_health, degraded_services, traffic_failure,
+};
 
 const TITLE: &str = "Could not explain the request";
 
@@ -49,7 +51,7 @@ impl ProxyQueryHandler {
             GatewaySelectorError::Ambiguous(_) => Problem::bad_request(error.to_string()),
         })?;
         let endpoint_health = self.endpoint_health.clone();
-        let statuses = self.status_table.clone();
+        let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
         run_explain(move || {
             let id = &view.proxy.id;
             let (status, rendered) = (statuses.get(id).unwrap_or_default(), render_gateway(&view));
@@ -60,7 +62,10 @@ impl ProxyQueryHandler {
                 rejections: (status.rejections.into_iter())
                     .map(|rejection| (rejection.resource, rejection.message))
                     .collect(),
-                endpoint_failure: Some(&|_, endpoint| sidecar_failure(&statuses, endpoint)),
+                endpoint_failure: Some(&|service, endpoint| {
+                    sidecar_failure(&statuses, endpoint)
+                        .or_else(|| traffic_failure(&degraded, id, service, endpoint))
+                }),
             };
             let mut explanation = explain_observed(&view, &request, &observed);
             add_health(&mut explanation, &endpoint_health, &view.proxy.id);
@@ -83,12 +88,15 @@ impl ProxyQueryHandler {
         let context = context.ok_or_else(|| Problem::internal(TITLE))?;
         let context = context.map_err(|error| self.not_found(&error))?;
         let endpoint_health = self.endpoint_health.clone();
-        let statuses = self.status_table.clone();
+        let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
         run_explain(move || {
             let id = &context.view.proxy.id;
             let observed = Observations {
                 proxy_failure: proxy_failure(id, &statuses.get(id).unwrap_or_default()),
-                endpoint_failure: Some(&|_, endpoint| sidecar_failure(&statuses, endpoint)),
+                endpoint_failure: Some(&|service, endpoint| {
+                    sidecar_failure(&statuses, endpoint)
+                        .or_else(|| traffic_failure(&degraded, id, service, endpoint))
+                }),
                 ..Observations::default()
             };
             let mut explanation = explain_outbound(&context, &query, &observed);
@@ -96,6 +104,14 @@ impl ProxyQueryHandler {
             explanation
         })
         .await
+    }
+
+    async fn degraded_services(&self) -> Result<Vec<DegradedService>, Problem> {
+        let unhealthy = self.endpoint_health.unhealthy();
+        let degraded = self
+            .engine
+            .query(|index| degraded_services(unhealthy, index).0);
+        degraded.await.ok_or_else(|| Problem::internal(TITLE))
     }
 
     pub(crate) fn not_found(&self, reason: &impl Display) -> Problem {

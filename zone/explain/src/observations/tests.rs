@@ -66,6 +66,51 @@ fn failed_proxy_and_rejected_resources_are_not_served() {
 }
 
 #[test]
+fn parts_removed_by_template_are_not_served() {
+    let listeners = format!("{HTTP}, {{port: 81, protocol: HTTP}}");
+    let remove = |target: &str, matcher: &str| {
+        format!(
+            "imports: [gateway-proxy], modifications: [{{{target}: {{operation: remove, match: {{{matcher}}}}}}}]"
+        )
+    };
+    let removed = Some("ProxyTemplate default/patch");
+    for (conf, failure) in [
+        ("imports: [default-proxy]".to_owned(), removed),
+        (remove("listener", "name: 'edge:HTTP:80'"), removed),
+        (remove("listener", "name: 'edge:HTTP:81'"), None),
+        (remove("virtualHost", "origin: gateway"), removed),
+        (remove("cluster", "origin: gateway"), removed),
+    ] {
+        let template = format!(
+            "{{type: ProxyTemplate, name: patch, selectors: [{{match: {{kuma.io/service: '*'}}}}], conf: {{{conf}}}}}"
+        );
+        let view = view(&listeners, &[&template]);
+        assert_outcome(
+            &outcome(&view, "http://a.com", Observations::default()),
+            failure,
+        );
+    }
+}
+
+#[test]
+fn denied_backend_names_traffic_permission() {
+    for (source, failure) in [
+        ("gw", None),
+        ("other", Some("TrafficPermission default/only")),
+    ] {
+        let permission = format!(
+            "{{type: TrafficPermission, name: only, sources: [{{match: {{kuma.io/service: {source}}}}}], destinations: \
+             [{{match: {{kuma.io/service: web}}}}]}}"
+        );
+        let view = view(HTTP, &[MTLS, &permission]);
+        assert_outcome(
+            &outcome(&view, "http://a.com", Observations::default()),
+            failure,
+        );
+    }
+}
+
+#[test]
 fn backend_fails_only_if_all_endpoints_do() {
     for (prefix, failure) in [("127.0.1.1", None), ("127.", Some("unreachable"))] {
         let fails = |_: &str, endpoint: &Endpoint| {
