@@ -8,10 +8,11 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use crate::redirected_nameservers;
+use crate::PortRange;
 use crate::rules::{
-    DNS_HEARTBEAT_PORT, DNS_PROBE_PORT, INBOUND_PROBE_PORT, IPV6_EXCLUDED_PROBE_PORT,
-    OUTBOUND_HEARTBEAT_PORT, OUTBOUND_PROBE_PORT, PRESENCE_PROBE_PORT, SHUTDOWN_PORT,
+    DNS_HEARTBEAT_PORT, DNS_PROBE_PORT, DNS_WITHDRAWAL_PORT, EXCLUSION_PROBE_PORT,
+    INBOUND_PROBE_PORT, IPV6_EXCLUDED_PROBE_PORT, OUTBOUND_HEARTBEAT_PORT, OUTBOUND_PROBE_PORT,
+    PRESENCE_PROBE_PORT, SHUTDOWN_PORT,
 };
 
 /// Destination of control packets. Any local address works, because the rules match on the port.
@@ -41,6 +42,9 @@ impl Heartbeat {
     /// Heartbeat interval. The rules expire a heartbeat after ten intervals.
     pub const INTERVAL: Duration = Duration::from_secs(1);
 
+    /// Time after which the rules have expired a withdrawn nameserver.
+    pub const WITHDRAWAL_DELAY: Duration = Duration::from_millis(20);
+
     /// Opens an IPv4 socket and, if available, an IPv6 socket.
     ///
     /// # Errors
@@ -58,11 +62,38 @@ impl Heartbeat {
         self.signal(CONTROL_ADDRESS, OUTBOUND_HEARTBEAT_PORT)
     }
 
-    /// Signals that the sidecar answers DNS queries addressed to `servers`, the complete list of
-    /// the host's resolvers. Sends nothing to them if no rules are installed, because the packets
-    /// would reach the resolvers.
+    /// Signals that the sidecar answers DNS queries addressed to `servers`, from
+    /// [`redirected_nameservers`](crate::redirected_nameservers). Sends nothing to them if no rules
+    /// are installed, because the packets would reach the resolvers.
     pub fn signal_dns_ready(&self, servers: &[SocketAddr]) -> RulesPresence {
         self.signal_for_resolvers(servers, DNS_HEARTBEAT_PORT)
+    }
+
+    /// Stops redirecting the DNS queries addressed to `servers`, within
+    /// [`WITHDRAWAL_DELAY`](Self::WITHDRAWAL_DELAY).
+    pub fn withdraw_nameservers(&self, servers: &[SocketAddr]) {
+        self.signal_for_resolvers(servers, DNS_WITHDRAWAL_PORT);
+    }
+
+    /// Returns the inbound ports that the rules do not redirect, in order. Empty without rules.
+    pub fn excluded_inbound_ports(&self) -> Vec<PortRange> {
+        let probe = |first, last| self.probe_range(EXCLUSION_PROBE_PORT, first, last);
+        let mut excluded = Vec::new();
+        let mut next = Some(1);
+        while let Some(from) = next.filter(|from| probe(*from, u16::MAX)) {
+            let first = lowest_port(from, |port| probe(from, port));
+            // With the ports swapped, the probe matches if one range contains both.
+            let last = lowest_port(first, |port| !probe(port.saturating_add(1), first));
+            excluded.push(PortRange { first, last });
+            next = last.checked_add(1);
+        }
+        excluded
+    }
+
+    /// Returns whether the rules are installed and redirect IPv6 traffic.
+    pub fn redirects_ipv6(&self) -> bool {
+        self.signal(CONTROL_ADDRESS, PRESENCE_PROBE_PORT) == RulesPresence::Installed
+            && self.signal(CONTROL_ADDRESS, IPV6_EXCLUDED_PROBE_PORT) == RulesPresence::Missing
     }
 
     /// Returns the outbound redirect port of the rules if it differs from `expected`. In that case
@@ -108,7 +139,7 @@ impl Heartbeat {
     fn signal_for_resolvers(&self, servers: &[SocketAddr], control_port: u16) -> RulesPresence {
         let presence = self.signal(CONTROL_ADDRESS, PRESENCE_PROBE_PORT);
         if presence == RulesPresence::Installed {
-            for server in redirected_nameservers(servers) {
+            for server in servers {
                 self.signal(*server, control_port);
             }
         }
@@ -118,24 +149,18 @@ impl Heartbeat {
     /// Finds the redirect port by binary search, because the rules can only answer yes or no.
     /// Returns `None` if the port is `expected` or the rules do not answer this probe.
     fn mismatched_port(&self, control_port: u16, expected: u16) -> Option<u16> {
-        let is_between = |first: u16, last: u16| {
-            let ports = [first.to_be_bytes(), last.to_be_bytes()];
-            self.send(CONTROL_ADDRESS, control_port, ports.as_flattened())
-                == RulesPresence::Installed
-        };
-        let (mut first, mut last) = (0, u16::MAX);
-        if is_between(expected, expected) || !is_between(first, last) {
+        let is_between = |first, last| self.probe_range(control_port, first, last);
+        if is_between(expected, expected) || !is_between(0, u16::MAX) {
             return None;
         }
-        while first < last {
-            let middle = first.midpoint(last);
-            match is_between(first, middle) {
-                true => last = middle,
-                false => first = middle + 1,
-            }
-        }
+        let port = lowest_port(0, |port| is_between(0, port));
         // The rules may have been replaced during the search.
-        (first != expected && is_between(first, first)).then_some(first)
+        (port != expected && is_between(port, port)).then_some(port)
+    }
+
+    fn probe_range(&self, control_port: u16, first: u16, last: u16) -> bool {
+        let ports = [first.to_be_bytes(), last.to_be_bytes()];
+        self.send(CONTROL_ADDRESS, control_port, ports.as_flattened()) == RulesPresence::Installed
     }
 
     fn signal(&self, to: SocketAddr, control_port: u16) -> RulesPresence {
@@ -156,4 +181,18 @@ impl Heartbeat {
             _ => RulesPresence::Missing,
         }
     }
+}
+
+/// Returns the lowest port from `first` on that satisfies `predicate`, or else the highest port.
+/// All higher ports must satisfy it too.
+fn lowest_port(mut first: u16, predicate: impl Fn(u16) -> bool) -> u16 {
+    let mut last = u16::MAX;
+    while first < last {
+        let middle = first.midpoint(last);
+        match predicate(middle) {
+            true => last = middle,
+            false => first = middle + 1,
+        }
+    }
+    first
 }

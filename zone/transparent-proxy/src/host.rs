@@ -1,9 +1,10 @@
 //! Inspects the host: routes, IPv6 support, users, nameservers and firewall rules of other
 //! software.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 use std::process::Command;
 
 use ipnet::{IpNet, Ipv4Net};
@@ -76,11 +77,11 @@ pub struct Route {
 impl HostInfo {
     /// Inspects the current host. Anything that cannot be read is treated as absent.
     pub fn detect() -> Self {
-        let rules = list_firewall_rules();
+        let (rules, networks) = (list_firewall_rules(), Self::detect_networks());
         Self {
             has_kuma_rules: contains_kuma_rules(&rules),
             has_firewall: drops_by_default(&rules),
-            published_ports: published_ports(&rules),
+            published_ports: published_ports(&rules, &networks.addresses),
             ssh_port: ssh_port(),
             nameservers: name_servers().iter().map(SocketAddr::ip).collect(),
             listeners: ["/proc/net/tcp", "/proc/net/tcp6"]
@@ -88,7 +89,7 @@ impl HostInfo {
                 .concat(),
             uses_systemd_resolved: prefers_systemd_resolved(&read_or_empty("/etc/nsswitch.conf"))
                 && fs::exists("/run/systemd/resolve/io.systemd.Resolve").unwrap_or(false),
-            ..Self::detect_networks()
+            ..networks
         }
     }
 
@@ -97,7 +98,7 @@ impl HostInfo {
         let v6 = parse_local_addresses_v6(&read_or_empty("/proc/net/if_inet6"));
         let routes_v6 = parse_routes_v6(&read_or_empty("/proc/net/ipv6_route"));
         Self {
-            ipv6: !v6.is_empty(),
+            ipv6: has_ipv6(),
             routes: [parse_routes(&read_or_empty("/proc/net/route")), routes_v6].concat(),
             addresses: [
                 parse_local_addresses(&read_or_empty("/proc/net/fib_trie")),
@@ -137,13 +138,28 @@ pub fn name_servers() -> Vec<SocketAddr> {
 
 /// Returns the nameservers whose queries are redirected to the sidecar. If the list starts with
 /// local forwarders, only those are redirected. A forwarder usually queries the servers listed
-/// after it, and redirecting those queries would loop back to it. Does no I/O.
+/// after it, and redirecting those queries would loop back to it.
 pub fn redirected_nameservers(servers: &[SocketAddr]) -> &[SocketAddr] {
-    let first_remote = servers.iter().position(|server| !server.ip().is_loopback());
-    match first_remote {
+    match servers.iter().position(|server| !is_local(*server)) {
         None | Some(0) => servers,
         Some(first_remote) => &servers[..first_remote],
     }
+}
+
+/// Returns whether `server` is an address of this host. Sends nothing.
+fn is_local(server: SocketAddr) -> bool {
+    let mut source = server;
+    source.set_port(0);
+    // With `ip_nonlocal_bind`, any address can be bound, but only a local one can connect.
+    server.ip().is_loopback()
+        || UdpSocket::bind(source)
+            .and_then(|socket| socket.connect(server))
+            .is_ok()
+}
+
+/// Returns whether the host has any IPv6 address.
+pub fn has_ipv6() -> bool {
+    !read_or_empty("/proc/net/if_inet6").is_empty()
 }
 
 /// Parses nameservers as glibc does: at most three, and localhost if none is listed.
@@ -326,15 +342,46 @@ fn drops_by_default(rules: &str) -> bool {
     })
 }
 
-/// Returns the ports of DNAT rules such as `-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j
-/// DNAT --to-destination 172.17.0.2:80`.
-fn published_ports(rules: &str) -> Vec<u16> {
-    let port = |rule: &str| {
-        let (_, rest) = rule.split_once("-p tcp ")?.1.split_once("--dport ")?;
-        let port = rest.split_whitespace().next()?.parse().ok()?;
-        rule.contains("-j DNAT").then_some(port)
+/// Returns the ports of the DNAT rules for connections from other hosts to one of `addresses`, such
+/// as `-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT --to-destination 172.17.0.2:80`.
+fn published_ports(rules: &str, addresses: &[IpAddr]) -> Vec<u16> {
+    let mut chains: BTreeMap<&str, Vec<Vec<&str>>> = BTreeMap::new();
+    for rule in rules
+        .lines()
+        .map(|rule| rule.split_whitespace().collect::<Vec<_>>())
+    {
+        if let ["-A", chain, ..] = *rule {
+            chains.entry(chain).or_default().push(rule);
+        }
+    }
+    let is_reachable = |network: IpNet| {
+        let mut addresses = addresses.iter();
+        addresses.any(|address| !address.is_loopback() && network.contains(address))
     };
-    rules.lines().filter_map(port).collect()
+    let mut ports = Vec::new();
+    let mut pending = vec!["PREROUTING"];
+    while let Some(chain) = pending.pop() {
+        for rule in &chains.remove(chain).unwrap_or_default() {
+            let destination = rule_option(rule, "-d").and_then(|network| network.parse().ok());
+            match rule_option(rule, "-j").filter(|_| destination.is_none_or(is_reachable)) {
+                Some("DNAT") if rule_option(rule, "-p") == Some("tcp") => {
+                    ports.extend(
+                        rule_option(rule, "--dport").and_then(|port| port.parse::<u16>().ok()),
+                    );
+                }
+                target => pending.extend(target),
+            }
+        }
+    }
+    ports
+}
+
+/// Returns the value of an option of an iptables rule, unless the option is negated.
+fn rule_option<'a>(rule: &[&'a str], name: &str) -> Option<&'a str> {
+    rule.windows(3).find_map(|words| match *words {
+        [before, option, value] if before != "!" && option == name => Some(value),
+        _ => None,
+    })
 }
 
 /// Returns the server port of the SSH session. Also searches ancestor processes, because `sudo`
@@ -362,192 +409,4 @@ fn parse_ssh_port(environment: &[u8]) -> Option<u16> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_proc_net_route() {
-        // Little-endian byte order.
-        let table = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
-                     eth0\t00000000\t0100000A\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
-                     eth1\t000001F0\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0\n";
-        let parsed = parse_routes(table);
-        if cfg!(target_endian = "little") {
-            let parsed: Vec<_> = parsed
-                .iter()
-                .map(|route| format!("{} {}", route.network, route.device))
-                .collect();
-            assert_eq!(parsed, ["0.0.0.0/0 eth0", "240.1.0.0/16 eth1"]);
-        }
-        assert_eq!(parse_routes("").len(), 0);
-    }
-
-    #[test]
-    fn parses_proc_net_tcp_listeners() {
-        let head = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n";
-        let line = |address: &str, state: &str, user: u32| {
-            format!(
-                "   0: {address} 00000000:0000 {state} 00000000:00000000 00:00000000 00000000 {user:5} 0 4711 1\n"
-            )
-        };
-        let table = [
-            head.to_owned(),
-            line("00000000:1F90", "0A", 998),
-            line("0100000A:2711", "01", 998),
-            line("0100007F:0019", "0A", 0),
-            line("00000000000000000000000000000000:0016", "0A", 0),
-            line("00000000000000000000000001000000:0019", "0A", 0),
-        ];
-        if cfg!(target_endian = "little") {
-            assert_eq!(parse_listeners(&table.concat()), [(998, 8080), (0, 22)]);
-        }
-        assert_eq!(parse_listeners(""), []);
-    }
-
-    #[test]
-    fn parses_ipv6_addresses_and_routes() {
-        let addresses = "fd770000000000000000000000000001 02 40 00 80     eth0\n\
-                         00000000000000000000000000000001 01 80 10 80       lo\n";
-        let parsed = parse_local_addresses_v6(addresses);
-        assert_eq!(
-            parsed,
-            ["fd77::1", "::1"].map(|text| text.parse::<IpAddr>().unwrap())
-        );
-        let zeros = "00000000000000000000000000000000";
-        let route = |network: &str, length: &str, device: &str| {
-            format!(
-                "{network} {length} {zeros} 00 {zeros} 00000400 00000001 00000000 00000001 {device:>8}\n"
-            )
-        };
-        let table = [
-            route("fd770000000000000000000000000000", "40", "eth0"),
-            route(zeros, "00", "eth0"),
-            route(zeros, "00", "lo"),
-        ];
-        let parsed = parse_routes_v6(&table.concat());
-        let parsed: Vec<_> = parsed
-            .iter()
-            .map(|route| format!("{} {}", route.network, route.device))
-            .collect();
-        assert_eq!(parsed, ["fd77::/64 eth0", "::/0 eth0"]);
-    }
-
-    #[test]
-    fn parses_local_addresses_from_fib_trie() {
-        let trie = "Main:\n  +-- 0.0.0.0/0 3 0 5\n     |-- 0.0.0.0\n        /0 universe UNICAST\n     |-- 10.9.0.1\n\
-                    \x20       /32 host LOCAL\n     |-- 10.9.255.255\n        /32 link BROADCAST\nLocal:\n     |-- 10.9.0.1\n\
-                    \x20       /32 host LOCAL\n";
-        assert_eq!(parse_local_addresses(trie), [IpAddr::from([10, 9, 0, 1])]);
-        // The current host's addresses can be read too.
-        assert!(
-            HostInfo::detect_networks()
-                .addresses
-                .contains(&Ipv4Addr::LOCALHOST.into())
-        );
-    }
-
-    #[test]
-    fn user_resolves_by_name_or_uid() {
-        let passwd =
-            "root:x:0:0:root:/root:/bin/sh\ntorii:x:998:997::/var/lib/torii:/bin/false\nbroken\n";
-        assert_eq!(find_user(passwd, "torii"), Some(998));
-        assert_eq!(find_user(passwd, "998"), Some(998));
-        for missing in ["997", "tor", "broken", ""] {
-            assert_eq!(find_user(passwd, missing), None, "{missing}");
-        }
-        assert_eq!(user_id("root"), Some(0));
-        assert_eq!(user_id("no-such-user"), None);
-        assert_eq!(user_id("4242424"), Some(4_242_424));
-    }
-
-    #[test]
-    fn parses_resolv_conf_like_glibc() {
-        let index = |device: &str| (device == "eth0").then_some(7);
-        let parsed = |text: &str| {
-            let servers = parse_resolv_conf(text, index);
-            let servers: Vec<_> = servers.iter().map(ToString::to_string).collect();
-            servers.join(" ")
-        };
-        let text = "# nameserver 1.1.1.1\nsearch a.b\nnameserver\t10.0.0.2 # DHCP\n nameserver fe80::1%eth0\n\
-                    nameserver nonsense\nnameserver fd00::1\nnameserver 10.0.0.3\noptions ndots:2\n";
-        assert_eq!(parsed(text), "10.0.0.2:53 [fe80::1%7]:53 [fd00::1]:53");
-        assert_eq!(parsed("search a.b\nnameserver\n"), "127.0.0.1:53");
-    }
-
-    #[test]
-    fn detects_default_deny_firewall() {
-        let chain = |policy: &str| {
-            format!(
-                "table ip filter {{\n\tchain INPUT {{\n\t\ttype filter hook input priority filter; policy {policy};\n\t}}\n}}\n"
-            )
-        };
-        for (rules, closed) in [
-            (chain("drop"), true),
-            (chain("accept"), false),
-            (
-                chain("accept")
-                    .replace("input", "forward")
-                    .replace("accept", "drop"),
-                false,
-            ),
-            (
-                "*filter\n:INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\n".to_owned(),
-                true,
-            ),
-            ("table inet firewalld {\n}\n".to_owned(), true),
-            (String::new(), false),
-        ] {
-            assert_eq!(drops_by_default(&rules), closed, "{rules}");
-        }
-    }
-
-    #[test]
-    fn published_ports_come_from_tcp_dnat_rules() {
-        let rules = "*nat\n-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER\n-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT \
-                     --to-destination 172.17.0.2:80\n-A DOCKER ! -i docker0 -p udp -m udp --dport 53 -j DNAT --to-destination 172.17.0.3:53\n\
-                     -A INPUT -p tcp -m tcp --dport 22 -j ACCEPT\n";
-        assert_eq!(published_ports(rules), [8080]);
-    }
-
-    #[test]
-    fn parses_ssh_port_from_environment() {
-        let environment = b"HOME=/root\0SSH_CONNECTION=10.0.0.9 50124 10.0.0.1 2222\0TERM=x\0";
-        assert_eq!(parse_ssh_port(environment), Some(2222));
-        for environment in [&b""[..], b"HOME=/root\0", b"SSH_CONNECTION=\0"] {
-            assert_eq!(parse_ssh_port(environment), None);
-        }
-    }
-
-    #[test]
-    fn nameservers_after_local_forwarder_are_not_redirected() {
-        let (local, local_v6) = ("127.0.0.1:53", "[::1]:53");
-        let (first, second) = ("10.0.0.2:53", "10.0.0.3:53");
-        for (servers, expected) in [
-            (vec![local, first, second], vec![local]),
-            (vec![local, local_v6, first], vec![local, local_v6]),
-            // Applications try the first nameserver first.
-            (vec![first, local], vec![first, local]),
-            (vec![first, second], vec![first, second]),
-            (vec![local], vec![local]),
-        ] {
-            let parse =
-                |all: Vec<&str>| Vec::from_iter(all.iter().map(|text| text.parse().unwrap()));
-            assert_eq!(redirected_nameservers(&parse(servers)), parse(expected));
-        }
-    }
-
-    #[test]
-    fn systemd_resolved_is_used_when_listed_before_dns() {
-        for (hosts, expected) in [
-            ("hosts: files dns", false),
-            (
-                "passwd: files\n hosts:  mymachines resolve [!UNAVAIL=return] files dns",
-                true,
-            ),
-            ("hosts: files dns resolve", false),
-            ("", false),
-        ] {
-            assert_eq!(prefers_systemd_resolved(hosts), expected, "{hosts}");
-        }
-    }
-}
+mod tests;

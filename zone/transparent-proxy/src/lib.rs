@@ -13,7 +13,9 @@ mod preflight;
 mod rules;
 
 pub use heartbeat::{Heartbeat, RulesPresence};
-pub use host::{HostInfo, LocalNetwork, Route, name_servers, redirected_nameservers, user_id};
+pub use host::{
+    HostInfo, LocalNetwork, Route, has_ipv6, name_servers, redirected_nameservers, user_id,
+};
 pub use install::{RedirectError, install, uninstall};
 pub use ports::{ExcludedUids, PortError, PortRange, parse_port_ranges};
 pub use preflight::{PreflightWarning, check};

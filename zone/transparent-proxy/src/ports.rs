@@ -6,8 +6,8 @@ use std::str::FromStr;
 /// An inclusive range of ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PortRange {
-    first: u16,
-    last: u16,
+    pub(crate) first: u16,
+    pub(crate) last: u16,
 }
 
 /// Error returned for an invalid port, port range or UID exclusion.
@@ -16,6 +16,12 @@ pub struct PortRange {
 pub struct PortError(String);
 
 impl PortRange {
+    /// Every port.
+    pub(crate) const ALL: Self = Self {
+        first: 1,
+        last: u16::MAX,
+    };
+
     /// Creates a range that contains only `port`.
     pub const fn single(port: u16) -> Self {
         Self {

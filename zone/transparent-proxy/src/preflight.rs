@@ -54,7 +54,7 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
     let forwarder = config
         .nameservers
         .iter()
-        .find(|server| server.is_loopback());
+        .find(|server| server.is_loopback() || host.addresses.contains(server));
     let redirects_all_dns = config.dns_redirect == DnsRedirect::All;
     let excludes_forwarder = config
         .exclusions
@@ -87,14 +87,14 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
     if !published.is_empty() {
         let ports = format_port_set(&published).replace(' ', "");
         warn(format!(
-            "port {ports} is published by a container and would be redirected to the sidecar. If it is a mesh service, set serviceAddress: 127.0.0.1. Otherwise exclude it, without mTLS, with --exclude-inbound-ports {ports}"
+            "port {ports} is published by a container and would be redirected to the sidecar. If it is a mesh service, set `serviceAddress: 127.0.0.1` on its inbound, or connections to it will hang. Otherwise exclude it, which lets any client connect without mTLS or a TrafficPermission, with --exclude-inbound-ports {ports}"
         ));
     }
     let other_ports = other_listener_ports(config, host);
     if !other_ports.is_empty() {
         let ports = format_port_set(&other_ports).replace(' ', "");
         warn(format!(
-            "the sidecar's user listens on port {ports}, which would be redirected to the sidecar; if it is this sidecar's redirectPortOutbound, pass it with --redirect-outbound-port; if it belongs to another proxy on this host, exclude it with --exclude-inbound-ports {ports}"
+            "the sidecar's user listens on port {ports}, which would be redirected to the sidecar; if it is this sidecar's redirectPortOutbound, pass it with --redirect-outbound-port; if it belongs to another proxy on this host, exclude it from this sidecar's mTLS and TrafficPermissions with --exclude-inbound-ports {ports}"
         ));
     }
     if host.uses_systemd_resolved && config.dns_redirect != DnsRedirect::None {

@@ -34,9 +34,14 @@ pub(crate) const OUTBOUND_PROBE_PORT: u16 = 15060;
 pub(crate) const DNS_PROBE_PORT: u16 = 15061;
 /// Control port that probes the inbound redirect port in the same way.
 pub(crate) const INBOUND_PROBE_PORT: u16 = 15062;
+/// Control port that stops DNS redirection for the nameserver that the packet is addressed to.
+pub(crate) const DNS_WITHDRAWAL_PORT: u16 = 15063;
+/// Control port that probes the excluded inbound ports. The payload is two ports. The packet is
+/// dropped only if an excluded range ends at or after the first and starts at or before the second.
+pub(crate) const EXCLUSION_PROBE_PORT: u16 = 15064;
 /// Lifetime of a recorded heartbeat. Allows for several late heartbeats on a busy host.
 const HEARTBEAT_TIMEOUT: &str = "10s";
-/// Remaining lifetime of a recorded heartbeat after the shutdown signal.
+/// Remaining lifetime of a recorded heartbeat after a shutdown or withdrawal signal.
 const SHUTDOWN_TIMEOUT: &str = "10ms";
 
 const SKIP_IPV6: &str = "meta nfproto ipv6 return";
@@ -86,7 +91,7 @@ pub struct RedirectConfig {
     pub dns_port: u16,
     /// Which DNS queries are redirected.
     pub dns_redirect: DnsRedirect,
-    /// Nameservers at install time. The sidecar's heartbeat adds others at run time.
+    /// Nameservers at install time. While the sidecar runs, its heartbeats name them instead.
     pub nameservers: Vec<IpAddr>,
     /// Whether outbound traffic bypasses the sidecar while there is no heartbeat. Inbound traffic
     /// never fails open, because it would bypass mesh policies.
@@ -181,18 +186,24 @@ impl RedirectConfig {
                 &join_elements(&v6),
             );
         }
-        // With fail-open, the sets start empty so that DNS queries reach the nameservers directly
-        // until a sidecar is running.
-        let nameservers = if self.fail_open {
-            &[][..]
-        } else {
-            &self.nameservers
-        };
-        let (v4, v6): (Vec<IpAddr>, Vec<IpAddr>) =
-            nameservers.iter().partition(|server| server.is_ipv4());
-        let kind = |family: &str| format!("{family}; size 1024; flags dynamic,timeout");
-        write_set(text, "servers4", &kind("ipv4_addr"), &join_elements(&v4));
-        write_set(text, "servers6", &kind("ipv6_addr"), &join_elements(&v6));
+        for (suffix, family, is_ipv4) in [(4, "ipv4_addr", true), (6, "ipv6_addr", false)] {
+            let kind = format!("{family}; size 1024; flags dynamic,timeout");
+            write_set(text, &format!("servers{suffix}"), &kind, "");
+            // With fail-open, DNS queries reach the nameservers directly until a sidecar is running.
+            if !self.fail_open {
+                let servers = self.nameservers.iter();
+                let servers: Vec<_> = servers
+                    .filter(|server| server.is_ipv4() == is_ipv4)
+                    .collect();
+                let kind = format!("{family}; size 1024");
+                write_set(
+                    text,
+                    &format!("installed{suffix}"),
+                    &kind,
+                    &join_elements(&servers),
+                );
+            }
+        }
         write_set(text, "alive", "mark; size 1024; flags dynamic,timeout", "");
     }
 
@@ -236,21 +247,35 @@ impl RedirectConfig {
             "meta skuid {proxy_uid} udp dport {PRESENCE_PROBE_PORT}-{last_control_port} goto signs"
         );
         // The two ports of the range are the first four bytes after the UDP header.
-        let port_probe_rule = |control_port: u16, port: u16| {
+        let port_probe_rule = |control_port: u16, PortRange { first, last }| {
             format!(
-                "meta skuid {proxy_uid} udp dport {control_port} @th,64,16 <= {port} @th,80,16 >= {port} drop"
+                "meta skuid {proxy_uid} udp dport {control_port} @th,64,16 <= {last} @th,80,16 >= {first} drop"
             )
         };
+        let withdrawal = format!("meta skuid {proxy_uid} udp dport {DNS_WITHDRAWAL_PORT}");
         let mut rules = vec![
             heartbeat_rule,
-            port_probe_rule(OUTBOUND_PROBE_PORT, self.outbound_port),
+            format!("{withdrawal} update @servers4 {{ ip daddr timeout {SHUTDOWN_TIMEOUT} }} drop"),
+            format!(
+                "{withdrawal} update @servers6 {{ ip6 daddr timeout {SHUTDOWN_TIMEOUT} }} drop"
+            ),
+            port_probe_rule(OUTBOUND_PROBE_PORT, self.outbound_port.into()),
         ];
         if self.dns_redirect != DnsRedirect::None {
-            rules.push(port_probe_rule(DNS_PROBE_PORT, self.dns_port));
+            rules.push(port_probe_rule(DNS_PROBE_PORT, self.dns_port.into()));
         }
         rules.extend(
             self.inbound_port
-                .map(|port| port_probe_rule(INBOUND_PROBE_PORT, port)),
+                .map(|port| port_probe_rule(INBOUND_PROBE_PORT, port.into())),
+        );
+        let excluded = match self.inbound_port {
+            Some(_) => self.exclusions.inbound_ports.as_slice(),
+            None => &[PortRange::ALL],
+        };
+        rules.extend(
+            excluded
+                .iter()
+                .map(|ports| port_probe_rule(EXCLUSION_PROBE_PORT, *ports)),
         );
         write_base_chain(text, "tell", "filter hook output priority -310", &rules);
     }
@@ -374,11 +399,23 @@ impl RedirectConfig {
     }
 
     /// Returns the conditions that match the redirected nameservers, each with a trailing space.
-    fn nameserver_conditions(&self) -> &'static [&'static str] {
+    fn nameserver_conditions(&self) -> Vec<String> {
         match self.dns_redirect {
-            DnsRedirect::ResolvConf => &["ip daddr @servers4 ", "ip6 daddr @servers6 "],
-            DnsRedirect::All => &[""],
-            DnsRedirect::None => &[],
+            DnsRedirect::ResolvConf => {
+                let mut conditions = vec![
+                    "ip daddr @servers4 ".to_owned(),
+                    "ip6 daddr @servers6 ".to_owned(),
+                ];
+                // A nameserver from install time may since have become the upstream of a local
+                // forwarder, and redirecting queries to it would make a loop.
+                if !self.fail_open {
+                    conditions.push(format!("ip daddr @installed4 {DNS_KEY} != @alive "));
+                    conditions.push(format!("ip6 daddr @installed6 {DNS_KEY} != @alive "));
+                }
+                conditions
+            }
+            DnsRedirect::All => vec![String::new()],
+            DnsRedirect::None => Vec::new(),
         }
     }
 }
@@ -456,72 +493,4 @@ pub(crate) fn carry_over_heartbeats(listing: &str, next: &RedirectConfig) -> Str
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn test_config() -> RedirectConfig {
-        RedirectConfig {
-            proxy_uid: 5678,
-            inbound_port: Some(15006),
-            outbound_port: 15001,
-            dns_port: 15053,
-            dns_redirect: DnsRedirect::ResolvConf,
-            nameservers: vec!["10.77.0.2".parse().unwrap(), "fd77::2".parse().unwrap()],
-            fail_open: true,
-            ipv6: true,
-            vip_cidrs: vec!["240.0.0.0/4".parse().unwrap()],
-            exclusions: Exclusions {
-                inbound_ports: crate::parse_port_ranges("22,5680-5682").unwrap(),
-                ..Exclusions::default()
-            },
-        }
-    }
-
-    #[test]
-    fn fail_open_rules_require_heartbeat() {
-        insta::assert_snapshot!(test_config().rules());
-    }
-
-    #[test]
-    fn fail_closed_rules_always_redirect() {
-        let closed = RedirectConfig {
-            fail_open: false,
-            ..test_config()
-        };
-        insta::assert_snapshot!(closed.rules());
-    }
-
-    #[test]
-    fn heartbeats_are_carried_over_on_reinstall() {
-        let listing = "table inet torii {\n\tset alive {\n\t\ttype mark\n\t\telements = { 0x00000000 timeout 10s expires 9s968ms,\n\
-                       \t\t\t     0x00000001 timeout 10s expires 9s }\n\t}\n\n\tset servers4 {\n\t\telements = { 10.1.1.1, 10.1.1.2 \
-                       timeout 10s expires 5s }\n\t}\n\n\tset servers6 {\n\t\ttype ipv6_addr\n\t}\n}\n";
-        let listing = &format!("{listing}redirect to :15053\nredirect to :15001\n");
-        assert_eq!(
-            carry_over_heartbeats(listing, &test_config()),
-            "add element inet torii alive { 0x00000000 timeout 10s expires 9s968ms, 0x00000001 timeout 10s expires 9s }\n\
-             add element inet torii servers4 { 10.1.1.2 timeout 10s expires 5s }\n"
-        );
-        assert_eq!(carry_over_heartbeats("", &test_config()), "");
-    }
-
-    #[test]
-    fn gateway_rules_skip_inbound_and_apply_exclusions() {
-        let gateway = RedirectConfig {
-            inbound_port: None,
-            dns_redirect: DnsRedirect::All,
-            ipv6: false,
-            exclusions: Exclusions {
-                outbound_ports: crate::parse_port_ranges("443").unwrap(),
-                outbound_destinations: vec![
-                    "10.0.0.0/8".parse().unwrap(),
-                    "fd00::/8".parse().unwrap(),
-                ],
-                users: vec!["udp:53:101".parse().unwrap()],
-                ..Exclusions::default()
-            },
-            ..test_config()
-        };
-        insta::assert_snapshot!(gateway.rules());
-    }
-}
+mod tests;

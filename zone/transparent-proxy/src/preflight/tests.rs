@@ -150,6 +150,17 @@ fn redirect_all_dns_is_allowed_when_forwarder_user_is_excluded() {
 }
 
 #[test]
+fn redirect_all_dns_is_fatal_with_forwarder_on_host_address() {
+    let (mut all, mut host) = (test_config(), test_host());
+    all.dns_redirect = DnsRedirect::All;
+    all.nameservers = vec!["10.0.0.1".parse().unwrap()];
+    assert_eq!(check(&all, &host), []);
+    host.addresses = all.nameservers.clone();
+    let (is_fatal, message) = only_warning(&all, &host);
+    assert!(is_fatal && message.contains("local forwarder"), "{message}");
+}
+
+#[test]
 fn warns_about_nameservers_after_forwarder() {
     let mut forwarding = test_host();
     forwarding.nameservers = test_config().nameservers;
@@ -279,4 +290,10 @@ fn warns_about_published_container_ports() {
         !is_fatal && message.ends_with("--exclude-inbound-ports 8080"),
         "{message}"
     );
+    for advice in [
+        "serviceAddress: 127.0.0.1",
+        "without mTLS or a TrafficPermission",
+    ] {
+        assert!(message.contains(advice), "{message}");
+    }
 }

@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
+mod host_changes;
 mod network;
 
 use std::net::{SocketAddrV6, UdpSocket};
