@@ -1,6 +1,6 @@
 //! Binds and serves the zone's listeners.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ use crate::config::{HTTP_PORT, ZoneConfig};
 #[derive(Debug)]
 pub(crate) struct ZonePorts {
     dataplane: TcpListener,
+    /// The data plane port on `::1`, which Envoy tries first for `localhost`.
+    dataplane_v6: Option<TcpListener>,
     api: TcpListener,
     plaintext: PlaintextListeners,
 }
@@ -40,8 +42,17 @@ impl ZonePorts {
         let dataplane = socket_addr(config.dataplane_port);
         let loopback = SocketAddr::new(settings::loopback(config.address), HTTP_PORT);
         let http = config.http.then_some(loopback);
+        let dataplane = bind(dataplane, "bootstrap and ADS", "--dataplane-port").await?;
+        // Optional, because the host may have no IPv6.
+        let dataplane_v6 = match config.address == Ipv4Addr::LOCALHOST {
+            true => TcpListener::bind((Ipv6Addr::LOCALHOST, config.dataplane_port))
+                .await
+                .ok(),
+            false => None,
+        };
         Ok(Self {
-            dataplane: bind(dataplane, "bootstrap and ADS", "--dataplane-port").await?,
+            dataplane,
+            dataplane_v6,
             api: bind(socket_addr(config.api_port), "the REST API", "--api-port").await?,
             plaintext: PlaintextListeners::bind(config.diagnostics, http).await?,
         })
@@ -50,11 +61,14 @@ impl ZonePorts {
     /// Spawns a server task for each listener.
     pub(crate) fn serve(self, tasks: &Tasks, tls: &Arc<ServerConfig>, routers: ZoneRouters) {
         let stop = || tasks.shutdown().token();
+        let v6 = self
+            .dataplane_v6
+            .map(|listener| ("dataplane", listener, routers.dataplane.clone()));
         let secure = [
             ("dataplane", self.dataplane, routers.dataplane),
             ("api", self.api, routers.api),
         ];
-        for (name, listener, router) in secure {
+        for (name, listener, router) in secure.into_iter().chain(v6) {
             let mut options = ServeOptions::new(name);
             if name == "dataplane" {
                 // Detect a hung Envoy quickly, even when there is nothing to send to it.

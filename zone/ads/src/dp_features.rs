@@ -2,6 +2,7 @@
 //! names §2.1).
 
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use torii_proto::envoy::google::protobuf::Struct;
@@ -14,6 +15,16 @@ use crate::access_log_pipe;
 const EMBEDDED_DNS_FEATURE: &str = "feature-embedded-dns";
 /// Feature advertised by an agent whose outbounds bind their own ports and do not use hostnames.
 const BIND_OUTBOUNDS_FEATURE: &str = "feature-bind-outbounds";
+/// Feature advertised by `kuma-dp run --transparent-proxy`.
+const TRANSPARENT_PROXY_FEATURE: &str = "feature-transparent-proxy-in-dataplane-metadata";
+/// Feature advertised by an agent unless the operator wants undeclared ports open in a STRICT mesh.
+const STRICT_PORTS_FEATURE: &str = "feature-strict-inbound-ports";
+/// First version of `kuma-dp` that has [`STRICT_PORTS_FEATURE`].
+const STRICT_PORTS_VERSION: (u32, u32) = (2, 13);
+/// Metadata key with the inbound ports that the host does not redirect, as in `22,5680-5682`.
+const EXCLUDED_PORTS_KEY: &str = "torii.excludedInboundPorts";
+/// Maximum number of excluded port ranges that are compared with the inbounds.
+const MAX_EXCLUDED_RANGES: usize = 1024;
 /// Metadata key with the additional listen addresses of a host.
 const ADDRESSES_KEY: &str = "torii.addresses";
 /// Maximum number of additional listen addresses. Each one adds a socket to every listener.
@@ -31,23 +42,59 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
         log_pipe: access_log_pipe::from_metadata(node_id, metadata).map(Arc::from),
         dns: metadata.and_then(dns_mode),
         extra_listen_addresses: metadata.map(parse_extra_addresses).unwrap_or_default(),
+        ipv6: metadata.and_then(|metadata| field(metadata, &["ipv6Enabled"]))
+            == Some(&Kind::BoolValue(true)),
+        expects_redirection: metadata
+            .is_some_and(|metadata| has_feature(metadata, TRANSPARENT_PROXY_FEATURE)),
+        open_undeclared_ports: metadata.is_some_and(disables_strict_ports),
+        excluded_inbound_ports: metadata.map(parse_excluded_ports).unwrap_or_default(),
+    }
+}
+
+/// Returns the value at a path of nested keys.
+fn field<'a>(metadata: &'a Struct, path: &[&str]) -> Option<&'a Kind> {
+    let (key, rest) = path.split_first()?;
+    match metadata.fields.get(*key)?.kind.as_ref()? {
+        value if rest.is_empty() => Some(value),
+        Kind::StructValue(nested) => field(nested, rest),
+        _ => None,
+    }
+}
+
+/// Returns the string at a path of nested keys, or an empty string.
+fn text_field<'a>(metadata: &'a Struct, path: &[&str]) -> &'a str {
+    match field(metadata, path) {
+        Some(Kind::StringValue(text)) => text,
+        _ => "",
     }
 }
 
 /// Parses the comma-separated listen addresses and skips invalid ones.
 fn parse_extra_addresses(metadata: &Struct) -> Arc<[IpAddr]> {
-    let field = |metadata: &Struct, key: &str| metadata.fields.get(key)?.kind.clone();
-    let Some(Kind::StructValue(dynamic)) = field(metadata, "dynamicMetadata") else {
-        return Arc::default();
-    };
-    match field(&dynamic, ADDRESSES_KEY) {
-        Some(Kind::StringValue(text)) => text
-            .split(',')
-            .filter_map(|address| address.trim().parse().ok())
-            .take(MAX_ADDRESSES)
-            .collect(),
-        _ => Arc::default(),
-    }
+    text_field(metadata, &["dynamicMetadata", ADDRESSES_KEY])
+        .split(',')
+        .filter_map(|address| address.trim().parse().ok())
+        .take(MAX_ADDRESSES)
+        .collect()
+}
+
+/// Parses the comma-separated ports and port ranges, and skips invalid ones.
+fn parse_excluded_ports(metadata: &Struct) -> Arc<[RangeInclusive<u16>]> {
+    let ranges = text_field(metadata, &["dynamicMetadata", EXCLUDED_PORTS_KEY]).split(',');
+    let ranges = ranges.filter_map(|range| {
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    });
+    ranges.take(MAX_EXCLUDED_RANGES).collect()
+}
+
+/// Returns whether the operator turned off strict inbound ports. An agent that predates the feature
+/// also omits it, but nobody chose that, so its ports are closed.
+fn disables_strict_ports(metadata: &Struct) -> bool {
+    let version = text_field(metadata, &["version", "kumaDp", "version"]);
+    let mut numbers = version.split('.').map_while(|number| number.parse().ok());
+    let version = numbers.next().zip(numbers.next());
+    version >= Some(STRICT_PORTS_VERSION) && !has_feature(metadata, STRICT_PORTS_FEATURE)
 }
 
 fn dns_mode(metadata: &Struct) -> Option<DnsMode> {
@@ -166,6 +213,49 @@ mod tests {
             *from_metadata("default.web", Some(&metadata)).extra_listen_addresses,
             expected
         );
+    }
+
+    fn nested<const N: usize>(fields: [(&str, Value); N]) -> Struct {
+        Struct {
+            fields: fields.map(|(key, value)| (key.to_owned(), value)).into(),
+        }
+    }
+
+    fn value(kind: Kind) -> Value {
+        Value { kind: Some(kind) }
+    }
+
+    #[test]
+    fn undeclared_ports_are_open_only_when_operator_disables_strict_ports() {
+        for (version, feature, open) in [
+            ("2.14.3", STRICT_PORTS_FEATURE, false),
+            ("2.14.3", "other", true),
+            ("2.13.0-preview.1", "other", true),
+            ("2.9.5", "other", false),
+            ("0.1.0", "other", false),
+            ("unknown", "other", false),
+        ] {
+            let agent = Kind::StructValue(nested([("version", text(version))]));
+            let versions = Kind::StructValue(nested([("kumaDp", value(agent))]));
+            let features = Kind::ListValue(ListValue {
+                values: vec![text(feature)],
+            });
+            let metadata = nested([("version", value(versions)), ("features", value(features))]);
+            let features = from_metadata("default.web", Some(&metadata));
+            assert_eq!(features.open_undeclared_ports, open, "{version} {feature}");
+        }
+    }
+
+    #[test]
+    fn host_properties_are_read() {
+        let dynamic = nested([(EXCLUDED_PORTS_KEY, text("22,x,5680-5682,70000"))]);
+        let metadata = nested([
+            ("dynamicMetadata", value(Kind::StructValue(dynamic))),
+            ("ipv6Enabled", value(Kind::BoolValue(true))),
+        ]);
+        let features = from_metadata("default.web", Some(&metadata));
+        assert_eq!(*features.excluded_inbound_ports, [22..=22, 5680..=5682]);
+        assert!(features.ipv6);
     }
 
     #[test]

@@ -13,7 +13,11 @@ use torii_client::with_token_flag_hint;
 use super::{EnvoyVersion, ProxyType};
 
 /// Features that Envoy and this agent always advertise (control-plane-api §11.7).
-const FEATURES: [&str; 2] = ["feature-delta-grpc", "torii-tunnels"];
+const FEATURES: [&str; 3] = [
+    "feature-delta-grpc",
+    "feature-strict-inbound-ports",
+    "torii-tunnels",
+];
 /// Advertised when the DNS proxy is enabled, so that the zone sends a DNS table (names §2).
 const DNS_FEATURE: &str = "feature-embedded-dns";
 /// Advertised when the access log pipe exists.

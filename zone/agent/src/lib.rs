@@ -18,6 +18,7 @@ mod drain;
 mod endpoint_failures;
 mod envoy;
 mod error;
+mod host_check;
 mod local_services;
 mod port_check;
 mod readiness;

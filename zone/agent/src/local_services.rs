@@ -12,9 +12,10 @@ use tokio::net::TcpSocket;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use torii_dns::{DnsServer, DnsSources, DnsTable, Suffix};
-use torii_transparent_proxy::{Heartbeat, RulesPresence, name_servers};
+use torii_transparent_proxy::{Heartbeat, RulesPresence, name_servers, redirected_nameservers};
 
 use super::dns_table::{MAX_WAITING_QUERIES, watch_dns_table};
+use super::host_check::ExpectedRedirection;
 
 /// Interval between checks of whether Envoy is listening yet.
 const LISTENER_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -33,6 +34,8 @@ pub(crate) struct LocalServicesConfig {
     pub(crate) outbound_port: Option<u16>,
     /// Envoy's port for redirected inbound traffic, or `None` if it is not redirected.
     pub(crate) inbound_port: Option<u16>,
+    /// What the Dataplane needs from the host's rules.
+    pub(crate) expected: ExpectedRedirection,
 }
 
 /// The DNS table being served, or `None` until the zone has sent one.
@@ -87,6 +90,9 @@ impl LocalServices {
             }));
         }
         tasks.spawn(heartbeater.clone().run());
+        if config.expected != ExpectedRedirection::default() {
+            tasks.spawn(config.expected.watch());
+        }
         Self {
             heartbeater,
             dns_table: served,
@@ -160,8 +166,11 @@ impl Heartbeater {
     async fn run(self: Arc<Self>) {
         // Start from the healthy state so that missing rules are logged on the first heartbeat.
         let mut last = RulesStatus::HEALTHY;
+        let mut redirected = redirected_nameservers(&self.resolvers.borrow()).to_vec();
         loop {
             let current = name_servers();
+            self.withdraw_replaced_nameservers(&mut redirected, &current)
+                .await;
             self.resolvers.send_if_modified(|resolvers| {
                 let changed = *resolvers != current;
                 *resolvers = current;
@@ -174,6 +183,25 @@ impl Heartbeater {
             }
             tokio::time::sleep(Heartbeat::INTERVAL).await;
         }
+    }
+
+    /// Updates `redirected` for the host's `current` nameservers, and stops redirecting the others.
+    /// This must finish before the DNS proxy uses `current`: a new local forwarder may query the
+    /// previous nameserver, and its queries would return to the DNS proxy.
+    async fn withdraw_replaced_nameservers(
+        &self,
+        redirected: &mut Vec<SocketAddr>,
+        current: &[SocketAddr],
+    ) {
+        let mut replaced = std::mem::replace(redirected, redirected_nameservers(current).to_vec());
+        replaced.retain(|server| !redirected.contains(server));
+        if replaced.is_empty() {
+            return;
+        }
+        if let Some(heartbeat) = &*self.lock_heartbeat() {
+            heartbeat.withdraw_nameservers(&replaced);
+        }
+        tokio::time::sleep(Heartbeat::WITHDRAWAL_DELAY).await;
     }
 
     /// Waits for Envoy's outbound listener and then sends a heartbeat immediately, because the
@@ -209,7 +237,11 @@ impl Heartbeater {
         // Without a DNS server, no resolver's queries are redirected.
         let serves_dns = self.dns_port.is_some() && mismatched_dns_port.is_none();
         let resolvers = self.resolvers.borrow();
-        let presence = heartbeat.signal_dns_ready(if serves_dns { &resolvers } else { &[] });
+        let presence = heartbeat.signal_dns_ready(if serves_dns {
+            redirected_nameservers(&resolvers)
+        } else {
+            &[]
+        });
         Some(RulesStatus {
             presence,
             mismatched_outbound_port,
@@ -377,6 +409,7 @@ mod tests {
             table_socket: PathBuf::from("/nowhere/names.sock"),
             outbound_port: None,
             inbound_port: None,
+            expected: ExpectedRedirection::default(),
         });
         let mut table = services.dns_table().unwrap();
         assert!(table.has_changed().is_ok(), "the DNS table is being polled");

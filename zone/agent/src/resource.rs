@@ -16,6 +16,7 @@ use torii_resource::tunnel::TunnelRole;
 use torii_resource::{Kind as _, Stamp};
 
 use super::{DataplaneError, render};
+use crate::host_check::ExpectedRedirection;
 
 /// The type of a proxy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -67,6 +68,8 @@ pub struct StartingProxy {
     pub outbound_port: Option<u16>,
     /// Envoy's port for redirected inbound traffic, if transparent proxying is enabled.
     pub inbound_port: Option<u16>,
+    /// What the Dataplane needs from the host's rules.
+    pub(crate) expected: ExpectedRedirection,
     /// Listen address of a zone ingress or egress.
     pub listen_address: Option<SocketAddr>,
 }
@@ -180,6 +183,7 @@ impl StartingProxy {
             .decode::<Dataplane>()
             .map_err(|error| invalid(error.to_string()))?;
         let networking = spec.networking.unwrap_or_default();
+        let expected = ExpectedRedirection::new(&networking);
         let ports = networking.transparent_proxying.unwrap_or_default();
         let port = |number| u16::try_from(number).ok().filter(|port| *port != 0);
         let inbounds = networking.inbound.iter().map(|inbound| &inbound.tags);
@@ -195,6 +199,7 @@ impl StartingProxy {
             outbound_port: port(ports.redirect_port_outbound),
             inbound_port: port(ports.redirect_port_inbound)
                 .filter(|_| !networking.inbound.is_empty()),
+            expected,
             listen_address: None,
         })
     }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use torii_dns::DnsServer;
 use torii_runtime::StopSignals;
 
+use crate::host_check;
 use crate::{
     AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
     LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessPort, ShutdownPlan,
@@ -67,6 +68,7 @@ impl AgentFlags {
             // Envoy creates files in this directory.
             workdir: absolute_path(sockets.dir()),
             system_ca_path: system_ca_path(),
+            ipv6_enabled: torii_transparent_proxy::has_ipv6(),
             ..ProxyRequest::new(&proxy.mesh, &proxy.name, &envoy_version)
         }
         .with_process_identity();
@@ -85,6 +87,9 @@ impl AgentFlags {
             let metadata = &mut request.dynamic_metadata;
             metadata.insert("torii.addresses".to_owned(), addresses.join(","));
         }
+        request
+            .dynamic_metadata
+            .extend(host_check::excluded_ports_metadata());
         if let Some(logs) = &access_logs {
             request = request.with_access_log_pipe(absolute_path(logs.path()));
         }
@@ -131,6 +136,7 @@ impl AgentFlags {
                 table_socket: sockets.dns_socket(),
                 outbound_port: proxy.outbound_port,
                 inbound_port: proxy.inbound_port,
+                expected: proxy.expected.clone(),
             })
         });
         tracing::info!(socket = %admin.display(), "configured the Envoy admin API socket");

@@ -1,6 +1,7 @@
 //! Features of the data plane agent that runs an Envoy.
 
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// The settings that a data plane agent reports and that affect its Envoy's configuration.
@@ -12,6 +13,14 @@ pub struct DataplaneFeatures {
     pub dns: Option<DnsMode>,
     /// Additional local addresses on which a gateway listens.
     pub extra_listen_addresses: Arc<[IpAddr]>,
+    /// Whether the host has IPv6.
+    pub ipv6: bool,
+    /// Whether the agent was told that traffic is redirected (`kuma-dp run --transparent-proxy`).
+    pub expects_redirection: bool,
+    /// Whether the operator turned off `kuma-dp`'s strict inbound ports (names §7).
+    pub open_undeclared_ports: bool,
+    /// Inbound ports that the host's rules did not redirect when the agent started.
+    pub excluded_inbound_ports: Arc<[RangeInclusive<u16>]>,
 }
 
 /// How the DNS proxy of a data plane agent gets the mesh hostnames (names §1).

@@ -5,6 +5,7 @@
 mod complexity_tests;
 mod config;
 mod handler;
+mod redirection;
 mod request;
 mod stats_tags;
 

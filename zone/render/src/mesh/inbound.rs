@@ -10,5 +10,6 @@ pub(crate) mod listener;
 pub(crate) mod model;
 pub(crate) mod probe;
 pub(crate) mod rbac;
+pub(crate) mod redirection;
 pub(crate) mod rules;
 pub(crate) mod source;

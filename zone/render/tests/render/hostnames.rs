@@ -208,36 +208,6 @@ fn non_transparent_proxy_has_no_hostnames() {
 }
 
 #[test]
-fn inbound_passthrough_cannot_bypass_permissions() {
-    let dual_stack = WEB.replace("15001}", "15001, ipFamilyMode: DualStack}");
-    let first_chains = |documents: &[&str]| {
-        let rendered = render_without_errors(&socket_features(), documents);
-        let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
-        ["ipv4", "ipv6"].map(|family| {
-            let chain = &listeners[&format!("inbound:passthrough:{family}")]["filterChains"][0];
-            let cluster = &chain["filters"][0]["typedConfig"]["cluster"];
-            json!([chain["filterChainMatch"]["destinationPort"], cluster])
-        })
-    };
-    let closed = |port: u32| {
-        let chain = json!([port, "outbound:nowhere"]);
-        [chain.clone(), chain]
-    };
-    assert_eq!(first_chains(&[&dual_stack, RESOURCES]), closed(80));
-    // The application's own port would be a bypass too.
-    let with_service_port = dual_stack.replace("port: 80,", "port: 80, servicePort: 70,");
-    assert_eq!(first_chains(&[&with_service_port, RESOURCES]), closed(70));
-    let permissive = RESOURCES.replace("type: builtin}", "type: builtin, mode: PERMISSIVE}");
-    assert_eq!(
-        first_chains(&[&dual_stack, &permissive]),
-        [
-            json!([null, "inbound:passthrough:ipv4"]),
-            json!([null, "inbound:passthrough:ipv6"])
-        ]
-    );
-}
-
-#[test]
 #[ignore = "needs Envoy"]
 fn envoy_accepts_config_for_every_dns_mode() {
     let envoy = support::envoy();

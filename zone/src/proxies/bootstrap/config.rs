@@ -238,13 +238,14 @@ fn access_log_sink(request: &BootstrapRequest) -> Value {
 }
 
 fn ads_cluster(settings: &Settings<'_>) -> Value {
-    let kind = if settings.xds_host.parse::<IpAddr>().is_ok() {
-        "STATIC"
-    } else {
-        "STRICT_DNS"
-    };
     let address = json!({ "socketAddress": { "address": settings.xds_host, "portValue": settings.xds_port } });
-    let mut cluster = static_cluster("ads_cluster", kind, &address);
+    let mut cluster = static_cluster("ads_cluster", "STATIC", &address);
+    if settings.xds_host.parse::<IpAddr>().is_err() {
+        // The zone may listen on only one of the name's addresses. With these settings, Envoy tries
+        // all of them for each connection, as the agent did for the bootstrap request.
+        cluster["type"] = "LOGICAL_DNS".into();
+        cluster["dnsLookupFamily"] = "ALL".into();
+    }
     cluster["transportSocket"] = json!({
         "name": "envoy.transport_sockets.tls",
         "typedConfig": {
@@ -385,7 +386,7 @@ fn node_metadata(request: &BootstrapRequest, settings: &Settings<'_>) -> Value {
         request.metrics_resources.key_path.clone().into(),
     );
     put("systemCaPath", request.system_ca_path.clone().into());
-    put("ipv6Enabled", request.ipv6_enabled.into());
+    put("ipv6Enabled", request.ipv6_enabled.unwrap_or(true).into());
     put("workdir", request.workdir.clone().into());
     put("features", json!(request.features));
     if !request.version.is_null() {

@@ -185,13 +185,32 @@ impl Bootstrap {
         body: &[u8],
         token: &ProxyToken,
     ) -> Result<Response, BootstrapRejection> {
-        let request = BootstrapRequest::parse(body).map_err(|_| BootstrapRejection::Malformed)?;
+        let mut request =
+            BootstrapRequest::parse(body).map_err(|_| BootstrapRejection::Malformed)?;
         let host = self.validated_host(&head.uri, &head.headers)?;
         check_ca(&request.ca_cert)?;
         let proxy = self.resolve_proxy(&request, token)?;
+        self.apply_redirection(&mut request)
+            .map_err(BootstrapRejection::Invalid)?;
         let accept = head.headers.get(ACCEPT);
         let accepts_json = accept.is_some_and(|accept| accept == "application/json");
         Ok(self.respond(&request, &proxy, &host, accepts_json))
+    }
+
+    /// Makes the Dataplane agree with `kuma-dp run --transparent-proxy`, or returns why it cannot.
+    fn apply_redirection(&self, request: &mut BootstrapRequest) -> Result<(), String> {
+        let Some(redirection) = &request.dataplane_config else {
+            return Ok(());
+        };
+        let id = proxy_id(&request.proxy_type, &request.mesh, &request.name);
+        if request.dataplane_resource.is_empty() {
+            let view = self.admission.store.view();
+            let stored = view.get(&id.key());
+            return stored.map_or(Ok(()), |stored| redirection.check_stored(&stored.spec, &id));
+        }
+        request.dataplane_resource =
+            redirection.apply_to_submitted(&request.dataplane_resource, &id)?;
+        Ok(())
     }
 
     fn respond(

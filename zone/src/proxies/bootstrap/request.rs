@@ -7,6 +7,8 @@ use serde_json::{Map, Value};
 
 use torii_mesh::ProxyId;
 
+use super::redirection::AgentRedirection;
+
 /// The fields of a bootstrap request that are parsed before authentication.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -57,7 +59,10 @@ pub(crate) struct BootstrapRequest {
     pub(crate) workdir: String,
     pub(crate) metrics_resources: MetricsResources,
     pub(crate) system_ca_path: String,
-    pub(crate) ipv6_enabled: bool,
+    /// Whether the host has IPv6. Older versions of `kuma-dp` do not report it.
+    pub(crate) ipv6_enabled: Option<bool>,
+    /// The settings of `kuma-dp run --transparent-proxy`.
+    pub(crate) dataplane_config: Option<AgentRedirection>,
 }
 
 /// Resource limits of the proxy's host.

@@ -1,7 +1,6 @@
 //! Renders the passthrough listeners, which handle redirected connections that match no other
 //! listener (mesh-traffic §2.5, names §7).
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
@@ -20,14 +19,14 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::TransparentProxying;
-use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
 use torii_translate::outbound::is_passthrough_enabled;
 use torii_vip::ActiveVipCidrs;
 
 use crate::cluster::tcp_keepalive;
+use crate::dp_features::DataplaneFeatures;
 use crate::mesh::inbound::cluster::passthrough_bind_config;
-use crate::mesh::inbound::model::MtlsMode;
+use crate::mesh::inbound::redirection::ClosedPorts;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::stats;
 use crate::wire;
@@ -39,22 +38,31 @@ const CONNECT_TIMEOUT_MILLIS: u32 = 5_000;
 /// The same idle timeout as for other TCP connections without a policy.
 const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
 
-/// Returns whether IPv6 connections are redirected too.
-pub(crate) fn is_dual_stack(redirection: &TransparentProxying) -> bool {
-    let ipv6_modes = [IpFamilyMode::DualStack, IpFamilyMode::IPv6];
-    redirection.redirect_port_inbound_v6 != 0 || ipv6_modes.contains(&redirection.ip_family_mode())
+/// Returns whether IPv6 connections are redirected too. Without an `ipFamilyMode`, they are if the
+/// host has IPv6, because that is the default of both installers.
+pub(crate) fn is_dual_stack(
+    redirection: &TransparentProxying,
+    features: &DataplaneFeatures,
+) -> bool {
+    redirection.redirect_port_inbound_v6 != 0
+        || match redirection.ip_family_mode() {
+            IpFamilyMode::DualStack | IpFamilyMode::IPv6 => true,
+            IpFamilyMode::IPv4 => false,
+            IpFamilyMode::UnSpecified => features.ipv6,
+        }
 }
 
 /// Adds the passthrough listeners and their clusters to `snapshot`.
 pub(crate) fn add_listeners(
     view: &SidecarView,
     redirection: &TransparentProxying,
+    features: &DataplaneFeatures,
     snapshot: &mut XdsSnapshot,
 ) {
     let v4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-    let v6 = is_dual_stack(redirection).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+    let v6 = is_dual_stack(redirection, features).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
     let enabled = is_passthrough_enabled(&view.mesh);
-    let blocked_ports = strict_mtls_ports(view);
+    let closed = ClosedPorts::new(view, features);
     for bind_ip in [Some(v4), v6].into_iter().flatten() {
         let port = redirection.redirect_port_outbound;
         if port != 0 {
@@ -65,7 +73,7 @@ pub(crate) fn add_listeners(
             _ => redirection.redirect_port_inbound,
         };
         if port != 0 {
-            add_inbound(bind_ip, port, &blocked_ports, snapshot);
+            add_inbound(bind_ip, port, &closed, snapshot);
         }
     }
 }
@@ -101,7 +109,7 @@ fn add_outbound(
     });
     let chains = vip_chain
         .into_iter()
-        .chain([tcp_proxy_chain(default_cluster)]);
+        .chain([tcp_proxy_chain(default_cluster), closed_port_chain(port)]);
     let listener = build_listener(
         &name,
         (bind_ip, port),
@@ -113,48 +121,35 @@ fn add_outbound(
     snapshot.insert(TypeUrl::Listener, resource);
 }
 
-/// Returns the ports that inbound passthrough must block under strict mTLS. Otherwise a client
-/// could reach the application unauthenticated, through another address of the host or through the
-/// application's own port.
-fn strict_mtls_ports(view: &SidecarView) -> BTreeSet<u32> {
-    if MtlsMode::for_mesh(&view.mesh.spec) != MtlsMode::Strict {
-        return BTreeSet::new();
-    }
-    let networking = view.proxy.spec.networking.as_ref();
-    let inbounds = networking.map_or(&[][..], |networking| &networking.inbound);
-    let active = inbounds
-        .iter()
-        .filter(|inbound| inbound.state() != State::Ignored);
-    active
-        .flat_map(|inbound| [inbound.port, inbound.service_port])
-        .filter(|port| (1..=65_535).contains(port))
-        .collect()
-}
-
-fn add_inbound(
-    bind_ip: IpAddr,
-    port: u32,
-    blocked_ports: &BTreeSet<u32>,
-    snapshot: &mut XdsSnapshot,
-) {
+fn add_inbound(bind_ip: IpAddr, port: u32, closed: &ClosedPorts, snapshot: &mut XdsSnapshot) {
     let name = format!("inbound:passthrough:{}", family(bind_ip));
-    snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, Some(bind_ip)));
-    let mut clusters: Vec<Arc<str>> = vec![Arc::from(name.as_str())];
-    if !blocked_ports.is_empty() {
-        snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
-        clusters.push(Arc::from(BLACKHOLE_CLUSTER));
-    }
-    let blocked_chains = blocked_ports.iter().map(|port| FilterChain {
-        filter_chain_match: Some(FilterChainMatch {
-            destination_port: wire::uint32(*port),
-            ..FilterChainMatch::default()
-        }),
-        ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
-    });
-    let chains = blocked_chains.chain([tcp_proxy_chain(&name)]).collect();
+    snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
+    let mut clusters = vec![Arc::from(BLACKHOLE_CLUSTER)];
+    let chains = match closed {
+        ClosedPorts::All => vec![tcp_proxy_chain(BLACKHOLE_CLUSTER)],
+        ClosedPorts::Only(ports) => {
+            snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, Some(bind_ip)));
+            clusters.push(Arc::from(name.as_str()));
+            let others = ports.iter().copied().filter(|other| *other != port);
+            let closed = others.chain([port]).map(closed_port_chain);
+            [tcp_proxy_chain(&name)].into_iter().chain(closed).collect()
+        }
+    };
     let listener = build_listener(&name, (bind_ip, port), TrafficDirection::Inbound, chains);
     let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, resource);
+}
+
+/// Returns a filter chain that closes connections to `port`. Each passthrough listener has one for
+/// its own port, because it would otherwise connect to itself until it runs out of sockets.
+fn closed_port_chain(port: u32) -> FilterChain {
+    FilterChain {
+        filter_chain_match: Some(FilterChainMatch {
+            destination_port: wire::uint32(port),
+            ..FilterChainMatch::default()
+        }),
+        ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
+    }
 }
 
 fn cidr_range(network: IpNet) -> CidrRange {

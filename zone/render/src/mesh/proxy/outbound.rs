@@ -143,7 +143,7 @@ pub(super) fn dns_table_resource(
     let redirection = view.proxy.transparent_proxying()?;
     let client = view.outbound.as_ref()?;
     let resolver = features.dns.as_ref()?;
-    let ipv6 = passthrough::is_dual_stack(redirection);
+    let ipv6 = passthrough::is_dual_stack(redirection, features);
     let mut records = Records::new();
     for vip in client.hostnames.values() {
         let Some(v4) = vip.addresses.first() else {
@@ -246,7 +246,8 @@ impl<'a> OutboundParams<'a> {
                 });
                 if let Some((address, tags)) = found {
                     let redirection = self.view.proxy.transparent_proxying();
-                    let ipv6 = redirection.is_some_and(passthrough::is_dual_stack);
+                    let ipv6 = redirection
+                        .is_some_and(|ports| passthrough::is_dual_stack(ports, self.features));
                     let v6 = self.view.vip_cidrs.to_v6(address).filter(|_| ipv6);
                     // Envoy rejects adding an address to an existing listener, so each address gets
                     // its own listener.

@@ -18,6 +18,7 @@ use torii_translate::tls::CaBundle;
 use crate::dp_features::DataplaneFeatures;
 use crate::mesh::inbound::listener::InboundSecurity;
 use crate::mesh::inbound::model::MtlsMode;
+use crate::mesh::inbound::redirection::check_host;
 use crate::mesh::inbound::{cluster, listener, model, rules};
 use crate::mesh::outbound::passthrough;
 use crate::mesh::proxy::outbound;
@@ -75,6 +76,7 @@ impl RenderedSidecar {
         let key = outbound::dataplane_key(view);
         let tracer = Tracer::for_sidecar(view);
         add_inbounds(view, tracer, &key, &mut snapshot, &mut report);
+        check_host(view, features, &key, &mut report);
         let outbounds =
             outbound::render_all(view, (tracer, features), &key, &mut snapshot, &mut report);
         let mut others = XdsSnapshot::new();
@@ -82,7 +84,7 @@ impl RenderedSidecar {
             others.insert(TypeUrl::Listener, resource);
         }
         if let Some(redirection) = view.proxy.transparent_proxying() {
-            passthrough::add_listeners(view, redirection, &mut others);
+            passthrough::add_listeners(view, redirection, features, &mut others);
         }
         if let Some(resource) =
             tracer.and_then(|tracer| tracing_cluster(view, tracer, &snapshot, &mut report))

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use torii_mesh::AcceptorIngress;
-use torii_proto::envoy::config::cluster::v3::cluster::DiscoveryType;
+use torii_proto::envoy::config::cluster::v3::cluster::{DiscoveryType, DnsLookupFamily};
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::envoy_internal_address::AddressNameSpecifier;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
@@ -66,6 +66,10 @@ pub(super) fn add(
         discovery_type,
         wire::address(&acceptor.address, acceptor.port),
     );
+    if discovery_type == DiscoveryType::StrictDns {
+        // By default, Envoy ignores the IPv4 addresses of a name that also has an IPv6 address.
+        cluster.set_dns_lookup_family(DnsLookupFamily::V4Preferred);
+    }
     cluster.transport_socket = Some(tls.socket);
     let resource = XdsResource::new(name.clone(), &cluster).with_secrets(tls.secrets);
     snapshot.insert(TypeUrl::Cluster, resource);

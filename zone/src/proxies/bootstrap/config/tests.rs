@@ -64,14 +64,14 @@ fn delta_xds_is_used_when_agent_announces_feature() {
 }
 
 #[test]
-fn ads_cluster_uses_dns_only_for_hostnames() {
-    let kind = |host| {
-        build_bootstrap(&request(), &settings(host, BootstrapProxyType::Gateway))["staticResources"]
-            ["clusters"][1]["type"]
-            .clone()
+fn ads_cluster_tries_all_addresses_of_hostname() {
+    let discovery = |host| {
+        let document = build_bootstrap(&request(), &settings(host, BootstrapProxyType::Gateway));
+        let cluster = &document["staticResources"]["clusters"][1];
+        json!([cluster["type"], cluster["dnsLookupFamily"]])
     };
-    assert_eq!(kind("127.0.0.21"), "STATIC");
-    assert_eq!(kind("zone.example.com"), "STRICT_DNS");
+    assert_eq!(discovery("127.0.0.21"), json!(["STATIC", null]));
+    assert_eq!(discovery("localhost"), json!(["LOGICAL_DNS", "ALL"]));
 }
 
 #[test]

@@ -84,6 +84,34 @@ async fn response_uses_kuma_dp_json_format() {
 }
 
 #[tokio::test]
+async fn transparent_proxy_flag_reaches_dataplane_that_envoy_submits() {
+    use base64::Engine as _;
+
+    let zone = TestZone::synced().await;
+    let config = json!({ "redirect": { "outbound": { "enabled": true, "port": 15001 } } });
+    let builtin = with(body(&token("gw")), "dataplaneConfig", config);
+    let reply = post(&zone, &builtin).await;
+    assert!(
+        reply.status == 422 && reply.body.contains("--transparent-proxy"),
+        "{}",
+        reply.body
+    );
+    let delegated = gateway("gw", "edge").replace("BUILTIN", "DELEGATED");
+    let reply = post(&zone, &with(builtin, "dataplaneResource", delegated.into())).await;
+    let reply: Value = serde_json::from_str(&reply.body).unwrap();
+    let bootstrap = base64::prelude::BASE64_STANDARD.decode(reply["bootstrap"].as_str().unwrap());
+    let bootstrap: Value = serde_json::from_slice(&bootstrap.unwrap()).unwrap();
+    let submitted = bootstrap["node"]["metadata"]["dataplane.resource"]
+        .as_str()
+        .unwrap();
+    assert!(
+        submitted.contains(r#""redirectPortOutbound":15001"#),
+        "{submitted}"
+    );
+    zone.shutdown().await;
+}
+
+#[tokio::test]
 async fn legacy_client_gets_bare_bootstrap() {
     let zone = TestZone::synced().await;
     let reply = send(&zone, "localhost", "*/*", body(&token("gw")).to_string()).await;
