@@ -55,6 +55,7 @@ make test-NAME   run a longer test suite:
   security       check access control, and attack three nodes as an unauthenticated client
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
+  kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
   kubernetes     run torii-kube against a real API server (needs micromamba)
   helm           install the chart in clusters and inject failures (needs root, micromamba and Go; SCENARIOS='a b')
 
@@ -148,6 +149,7 @@ bench-%: envoy
 
 test-all = $(TEST) --workspace --profile ci && $(CARGO) test --workspace --doc
 test-guides = $(TEST) -p torii-cli --test e2e --profile ci docs::guides::
+test-kuma = $(TEST) -p torii-cli --test e2e --profile ci kuma_programs::
 test-advisories = .ci/tool cargo deny check advisories
 test-package = $(BUILD) -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh $(OUT)/package
 # The following suites run their ignored tests unconditionally, and fail if a prerequisite is missing.

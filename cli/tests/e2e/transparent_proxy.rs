@@ -150,17 +150,21 @@ pub(crate) fn rerun_in_namespace(test: &str, marker: &str, envoy: &Path) {
     assert!(output.contains("1 passed"), "{output}");
 }
 
-/// Returns a `torii dp run` command for the user that is excluded from redirection. It keeps
-/// `CAP_DAC_OVERRIDE`, because the Envoy binary may be in a directory that only root can read.
+/// Returns a command for the user that is excluded from redirection. It keeps `CAP_DAC_OVERRIDE`,
+/// because the Envoy binary may be in a directory that only root can read.
+pub(crate) fn as_proxy_user(program: &Path) -> Command {
+    let mut command = Command::new("setpriv");
+    command.arg(format!("--reuid={PROXY_UID}"));
+    command.arg(format!("--regid={PROXY_UID}"));
+    command.args(["--clear-groups", "--inh-caps=+dac_override"]);
+    command.arg("--ambient-caps=+dac_override").arg(program);
+    command
+}
+
+/// Returns a `torii dp run` command for that user.
 pub(crate) fn proxy_command() -> Command {
-    let mut proxy = Command::new("setpriv");
-    proxy.arg(format!("--reuid={PROXY_UID}"));
-    proxy.arg(format!("--regid={PROXY_UID}"));
-    proxy.args(["--clear-groups", "--inh-caps=+dac_override"]);
-    proxy.arg("--ambient-caps=+dac_override");
-    proxy
-        .arg(binary())
-        .args(["dp", "run", "--concurrency", "1"]);
+    let mut proxy = as_proxy_user(&binary());
+    proxy.args(["dp", "run", "--concurrency", "1"]);
     proxy
 }
 

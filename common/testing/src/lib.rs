@@ -12,7 +12,7 @@ pub mod stub_server;
 use std::env;
 use std::path::PathBuf;
 
-pub use prerequisites::{assert_declared, envoy, kubernetes, shared};
+pub use prerequisites::{assert_declared, envoy, kubernetes, kuma_programs, shared};
 
 /// An RSA-2048 private key as PKCS#1 PEM. Generating one in every test process would be slow.
 pub const RSA_KEY: &[u8] = include_bytes!("../keys/rsa-1.pem");

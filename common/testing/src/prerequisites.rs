@@ -59,6 +59,18 @@ pub fn kubernetes() -> PathBuf {
         .expect("TORII_CLUSTER_PROGRAMS is not set. Run the test with `make test-kubernetes`")
 }
 
+/// Returns the directory with `kuma-cp`, `kuma-dp` and `kumactl`, from `TORII_KUMA_BIN`. A relative
+/// path starts at the repository. The test must declare `needs Kuma`.
+///
+/// # Panics
+/// Panics if the variable is not set.
+pub fn kuma_programs() -> PathBuf {
+    assert_declared("Kuma");
+    let dir = env::var_os("TORII_KUMA_BIN")
+        .expect("TORII_KUMA_BIN is not set. Set it to the directory with Kuma 2.14.3's programs");
+    Path::new(REPOSITORY).join(dir)
+}
+
 /// Checks that the current test declares `prerequisite`. Call it from every helper that depends on
 /// one, so that a missing declaration also fails on hosts that have the prerequisite.
 ///
