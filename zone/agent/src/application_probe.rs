@@ -1,11 +1,8 @@
 //! Forwards health probes to the application, bypassing the sidecar. Probers such as the kubelet
 //! have no mesh certificate.
 
-mod grpc;
-mod https;
-
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -21,33 +18,12 @@ use tokio::net::{TcpSocket, TcpStream};
 /// Timeout for the application's response. Probers normally time out sooner.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// An application endpoint that can be probed without authentication: an HTTP check (`8080/health`),
-/// a TCP check (`5432`), an HTTPS check (`https/8443/health`) or a gRPC health check (`grpc/9000`,
-/// or `grpc/9000/SERVICE` with a percent-encoded service name).
+/// An application endpoint that can be probed without authentication: an HTTP check (`8080/health`)
+/// or a TCP check (`5432`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApplicationProbe {
-    scheme: Scheme,
     port: u16,
     path: Option<PathAndQuery>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Scheme {
-    /// TCP, or HTTP without TLS.
-    Plain,
-    Https,
-    Grpc,
-}
-
-impl Scheme {
-    /// Splits a probe into its scheme and the rest.
-    fn split(text: &str) -> (Self, &str) {
-        match text.split_once('/') {
-            Some(("https", rest)) => (Self::Https, rest),
-            Some(("grpc", rest)) => (Self::Grpc, rest),
-            _ => (Self::Plain, text),
-        }
-    }
 }
 
 impl FromStr for ApplicationProbe {
@@ -56,7 +32,6 @@ impl FromStr for ApplicationProbe {
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid =
             || format!("invalid probe {text:?}: expected PORT or PORT/PATH, e.g. 8080/health");
-        let (scheme, text) = Scheme::split(text);
         let (port, path) = match text.split_once('/') {
             Some((port, path)) => (port, Some(format!("/{path}"))),
             None => (text, None),
@@ -64,7 +39,6 @@ impl FromStr for ApplicationProbe {
         let port = port.parse().ok().filter(|port| *port > 0);
         let path = path.map(|path| path.parse()).transpose();
         Ok(Self {
-            scheme,
             port: port.ok_or_else(invalid)?,
             path: path.map_err(|_| invalid())?,
         })
@@ -74,8 +48,7 @@ impl FromStr for ApplicationProbe {
 impl ApplicationProbe {
     /// Returns whether a request path such as `/8080/health` or `/5432` selects this probe.
     pub(super) fn matches(&self, requested: &PathAndQuery) -> bool {
-        let rest = requested.as_str().strip_prefix('/').map(Scheme::split);
-        let rest = rest.and_then(|(scheme, rest)| (scheme == self.scheme).then_some(rest));
+        let rest = requested.as_str().strip_prefix('/');
         let rest = rest.and_then(|rest| rest.strip_prefix(&self.port.to_string()));
         rest == Some(self.path.as_ref().map_or("", PathAndQuery::as_str))
     }
@@ -93,12 +66,7 @@ impl ApplicationProbe {
     }
 
     async fn send(&self, address: SocketAddr, headers: HeaderMap) -> io::Result<StatusCode> {
-        let path = self.path.as_ref().map_or("/", PathAndQuery::as_str);
-        let connection = match self.scheme {
-            Scheme::Plain => connect(address).await?,
-            Scheme::Https => return https::get(route(address), path, headers).await,
-            Scheme::Grpc => return grpc::check(route(address), path).await,
-        };
+        let connection = connect(address).await?;
         let Some(path) = &self.path else {
             return Ok(StatusCode::OK);
         };
@@ -122,42 +90,30 @@ impl ApplicationProbe {
     }
 }
 
-/// The two ends of a connection to the application.
-#[derive(Clone, Copy, Debug)]
-struct ProbeRoute {
-    /// The source address that the transparent proxy rules exempt, if the host has it. Other local
-    /// connections from this user are redirected to the sidecar, which may require mTLS.
-    source: Option<IpAddr>,
-    address: SocketAddr,
-}
-
-fn route(mut address: SocketAddr) -> ProbeRoute {
-    let (loopback, source): (IpAddr, IpAddr) = match address {
-        SocketAddr::V4(_) => (
-            Ipv4Addr::LOCALHOST.into(),
-            Ipv4Addr::new(127, 0, 0, 6).into(),
-        ),
-        SocketAddr::V6(_) => (Ipv6Addr::LOCALHOST.into(), Ipv6Addr::from_bits(6).into()),
-    };
-    // A wildcard address means this host. The kernel would resolve it to the source address, where
-    // few applications listen.
-    if address.ip().is_unspecified() {
-        address.set_ip(loopback);
+/// Connects from the source address that the transparent proxy rules exempt. Other local
+/// connections from this user are redirected to the sidecar, which may require mTLS.
+pub(crate) async fn connect(mut address: SocketAddr) -> io::Result<TcpStream> {
+    // A wildcard address means this host. The kernel would resolve it to the source address below,
+    // where few applications listen.
+    match address.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
     }
-    // The IPv6 address exists only when the transparent proxy is installed.
-    let source = UdpSocket::bind((source, 0)).is_ok().then_some(source);
-    ProbeRoute { source, address }
-}
-
-/// Connects to an application on this host without being redirected.
-pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-    let ProbeRoute { source, address } = route(address);
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4(),
-        SocketAddr::V6(_) => TcpSocket::new_v6(),
-    }?;
-    if let Some(source) = source {
-        socket.bind(SocketAddr::new(source, 0))?;
+    let (socket, source) = match address {
+        SocketAddr::V4(_) => (
+            TcpSocket::new_v4()?,
+            IpAddr::from(Ipv4Addr::new(127, 0, 0, 6)),
+        ),
+        SocketAddr::V6(_) => {
+            let source = Ipv6Addr::new(0, 0, 0, 0, 0, 0, 0, 6);
+            (TcpSocket::new_v6()?, source.into())
+        }
+    };
+    match socket.bind(SocketAddr::new(source, 0)) {
+        // This IPv6 address exists only when the transparent proxy is installed.
+        Err(error) if error.kind() != io::ErrorKind::AddrNotAvailable => return Err(error),
+        _ => {}
     }
     socket.connect(address).await
 }

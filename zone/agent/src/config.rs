@@ -157,8 +157,7 @@ pub struct AgentFlags {
 
     /// Expose an application health check on the readiness port, without mTLS (repeatable). With
     /// 8080/health, GET /8080/health forwards to /health on port 8080. With only a port, GET /5432
-    /// checks that the port accepts connections. https/8443/health uses TLS, and grpc/9000 or
-    /// grpc/9000/SERVICE uses gRPC health checking
+    /// checks that the port accepts connections
     #[arg(
         long = "application-probe",
         value_name = "PORT/PATH",

@@ -125,11 +125,10 @@ fn spaces_are_removed_from_vip_cidr() {
 }
 
 #[test]
-fn http_https_and_grpc_probes_are_rewritten() {
+fn http_probes_are_rewritten_and_grpc_probes_warn() {
     let add_probes = |pod: &mut Value| {
         let web = &mut pod["spec"]["containers"][0];
-        web["startupProbe"] = json!({ "grpc": { "port": 9000, "service": "shop.v1" } });
-        web["readinessProbe"] = json!({ "httpGet": { "port": 8443, "scheme": "HTTPS" } });
+        web["startupProbe"] = json!({ "grpc": { "port": 9000 } });
         web["lifecycle"] = json!({ "preStop": { "httpGet": { "port": 8080, "path": "leave" } } });
     };
     let (with_proxy, warnings) = patched(&pod(add_probes));
@@ -138,22 +137,9 @@ fn http_https_and_grpc_probes_are_rewritten() {
         web["lifecycle"]["preStop"]["httpGet"],
         json!({ "port": 9902, "path": "/8080/leave" })
     );
-    assert_eq!(
-        web["startupProbe"],
-        json!({ "httpGet": { "port": 9902, "path": "/grpc/9000/shop%2Ev1" } })
-    );
-    assert_eq!(
-        web["readinessProbe"]["httpGet"],
-        json!({ "port": 9902, "path": "/https/8443/", "scheme": "HTTP" })
-    );
-    assert!(warnings.is_empty(), "{warnings:?}");
-    let (_, warnings) = patched(&pod(|pod| {
-        pod["metadata"]["annotations"] = json!({ "kuma.io/virtual-probes": "disabled" });
-    }));
     assert!(
-        warnings
-            .concat()
-            .contains("fail in a mesh with STRICT mTLS")
+        warnings.len() == 1 && warnings[0].starts_with("startupProbe of container \"web\""),
+        "{warnings:?}"
     );
     // Inbound traffic to a delegated gateway is not redirected.
     let (gateway, warnings) = patched(&pod(|pod| {
