@@ -68,6 +68,7 @@ make bench-NAME  run one benchmark:
   xds            10,000 xDS streams on one zone (TORII_BENCH_STREAMS=n)
   store          the store against etcd $(ETCD_VERSION) (needs Go; TORII_BENCH_ONLY=race)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
+  services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
   compare        propagation latency and zone memory against an older commit (OLD=commit)
 endef
@@ -190,6 +191,7 @@ chaos-mutants = $(CARGO) test -p torii-chaos --features mutants --test chaos mut
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
+bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && programs="$$($(KUBERNETES))" && \
 	chaos/kubernetes/bench "$$programs" $(OUT)/release target/bench/cluster.json
 bench-compare = chaos/bench/compare $(OLD)

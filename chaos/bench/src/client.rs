@@ -73,6 +73,11 @@ pub trait StreamObserver: Send + Sync + 'static {
     /// Called when a stream has ACKed a response.
     fn on_ack(&self, response: &PartialResponse);
 
+    /// Returns the subscriptions that a response causes, or `None` for those of [`Target`].
+    fn subscriptions(&self, _response: &PartialResponse) -> Option<Vec<(TypeUrl, Vec<String>)>> {
+        None
+    }
+
     /// Called when a stream has completed its initial sync.
     fn on_synced(&self) {}
 
@@ -162,7 +167,9 @@ async fn run_stream(
         None => TypeUrl::Listener,
     };
     while let Some(delta) = responses.message().await? {
+        let custom = observer.subscriptions(&delta);
         let subscription = match (delta.resource_type(), &target.route_config) {
+            _ if custom.is_some() => None,
             (Some(TypeUrl::Cluster), _) if !delta.resources.is_empty() => {
                 let resources = delta
                     .resources
@@ -178,6 +185,11 @@ async fn run_stream(
             ),
             _ => None,
         };
+        for (type_url, names) in custom.into_iter().flatten() {
+            requests
+                .send(subscribe_request(None, type_url, names))
+                .await?;
+        }
         let ack = DeltaDiscoveryRequest {
             type_url: delta.type_url.clone(),
             response_nonce: delta.nonce.clone(),

@@ -28,6 +28,7 @@ mod https;
 mod hung_node;
 mod inspect;
 mod kds_disconnect;
+mod kubernetes_addresses;
 mod kuma_dataplanes;
 mod kuma_dp;
 mod kuma_fixtures;

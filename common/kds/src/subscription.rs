@@ -172,6 +172,26 @@ impl SubscriptionState {
         diff
     }
 
+    /// Like [`Self::diff`], but only for the given names, each with its desired version or `None` if
+    /// the resource does not exist. The names must be sorted.
+    pub fn diff_names<'a>(
+        &self,
+        desired: impl IntoIterator<Item = (Arc<str>, Option<&'a str>)>,
+    ) -> Diff {
+        let mut diff = Diff::default();
+        for (name, version) in desired {
+            let peer_version = self.versions.get(&name).map(AsRef::as_ref);
+            if version.is_none() {
+                if peer_version.is_some() || self.is_pending(&name) {
+                    diff.removals.push(name);
+                }
+            } else if self.is_subscribed(&name) && peer_version != version {
+                diff.upserts.push(name);
+            }
+        }
+        diff
+    }
+
     /// Records that the peer has this version.
     pub fn set(&mut self, name: impl Into<Arc<str>>, version: impl Into<Arc<str>>) {
         let name = name.into();

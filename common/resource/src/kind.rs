@@ -64,6 +64,8 @@ impl SyncFlags {
     pub const GLOBAL_TO_ZONE_AND_LOCAL: Self = Self::flags(true, false, true, true);
     /// Written on either side and never synced.
     pub const LOCAL: Self = Self::flags(false, false, true, true);
+    /// Written in zones and never synced.
+    pub const ZONE_ONLY: Self = Self::flags(false, false, true, false);
 
     const fn flags(
         consumed_by_zone: bool,

@@ -19,6 +19,7 @@ pub const KINDS: &[KindEntry] = &[
         &["hg"],
         opaque::HOSTNAME_GENERATOR,
     ),
+    kinds::KubernetesService::ENTRY,
     KindEntry::new::<kinds::Mesh>(),
     opaque::policy(
         "MeshAccessLog",

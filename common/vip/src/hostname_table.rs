@@ -63,8 +63,19 @@ impl fmt::Display for HostnameProvider {
     }
 }
 
-/// Precedence among VirtualOutbounds: most specific first, then newest (mesh-traffic §6.4).
-pub(crate) type ClaimOrder = (Reverse<TagRank>, Reverse<Stamp>);
+/// Precedence among the claims of providers of the same kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ClaimOrder {
+    /// The provider's name decides.
+    ByName,
+    /// From a VirtualOutbound: most specific first, then newest (mesh-traffic §6.4).
+    Generated(Reverse<TagRank>, Reverse<Stamp>),
+    /// From an ExternalService: oldest first, so that a new one does not redirect traffic.
+    Declared(Stamp),
+    /// Port 80 of an ExternalService's host, which it did not ask for and can lose without a
+    /// conflict: oldest first, then the lowest declared port, as in Kuma.
+    Implicit(Stamp, u16),
+}
 
 /// A provider's claim to a hostname and port.
 #[derive(Clone, Debug)]
@@ -75,9 +86,22 @@ pub(crate) struct HostnameClaim {
     pub(crate) tags: Tags,
     pub(crate) provider: HostnameProvider,
     pub(crate) order: ClaimOrder,
+    /// Another hostname for the same VIP, unless a provider claims that hostname itself.
+    pub(crate) alias: Option<String>,
 }
 
 impl HostnameClaim {
+    pub(crate) fn new(name: String, port: u16, tags: Tags, provider: HostnameProvider) -> Self {
+        Self {
+            name,
+            port,
+            tags,
+            provider,
+            order: ClaimOrder::ByName,
+            alias: None,
+        }
+    }
+
     /// Returns the normalized hostname, or `None` if it is not a valid DNS name or is reserved for
     /// localhost.
     pub(crate) fn normalized_name(&self) -> Option<Arc<str>> {
@@ -201,9 +225,10 @@ impl HostnameTable {
                         }
                         _ => false,
                     };
-                    if is_service_hostname && name.contains('_') {
-                        needs_alias.push(name);
-                    }
+                    let dotted =
+                        (is_service_hostname && name.contains('_')).then(|| name.replace('_', "."));
+                    let alias = claim.alias.as_deref().and_then(validation::normalize);
+                    needs_alias.extend(dotted.or(alias).map(|alias| (name, Arc::from(alias))));
                     vacant.insert(HostnameTarget {
                         tags: Arc::new(claim.tags),
                         provider,
@@ -212,7 +237,7 @@ impl HostnameTable {
                 }
                 Entry::Occupied(occupied) => occupied.into_mut(),
             };
-            if *existing.tags != claim.tags {
+            if *existing.tags != claim.tags && !matches!(claim.order, ClaimOrder::Implicit(..)) {
                 let reason = match existing.provider == claim.provider {
                     true => ConflictReason::Ambiguous,
                     false => ConflictReason::Taken(existing.provider.clone()),
@@ -239,12 +264,11 @@ impl HostnameTable {
         });
     }
 
-    /// Adds aliases with dots in place of underscores. Kubernetes service names contain
-    /// underscores, which many clients do not accept in a hostname.
-    fn add_aliases(&mut self, names: Vec<Arc<str>>) {
+    /// Adds an alias to each hostname. That of a service has dots in place of underscores, which
+    /// Kubernetes service names contain and many clients do not accept in a hostname.
+    fn add_aliases(&mut self, aliases: Vec<(Arc<str>, Arc<str>)>) {
         let mut assigned = BTreeSet::new();
-        for name in names {
-            let alias: Arc<str> = Arc::from(name.replace('_', "."));
+        for (name, alias) in aliases {
             if assigned.contains(&alias) || !self.claim_alias(&name, &alias) {
                 continue;
             }

@@ -26,6 +26,6 @@ pub use hostname_table::{
 };
 pub use lease::{LINGER_PERIOD, RETENTION_PERIOD, VipAllocationPlan, VipLease, VipLeases};
 pub use origin::HostnameOrigin;
-pub use sources::HostnameSources;
+pub use sources::{HostnameSources, generated_gateway_names};
 pub use tracker::{VipDemand, VipTracker};
 pub use validation::SUFFIX;

@@ -1,16 +1,17 @@
 //! Collects the sources of hostnames: services, ExternalServices, VirtualOutbounds and cross-mesh
 //! gateways.
 
+mod external;
+mod gateway;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_resource::kinds::{
-    Dataplane, ExternalService, GeneratedHostname, HostnameError, MeshGateway, VirtualOutbound,
-    ZoneIngress,
+    Dataplane, ExternalService, GeneratedHostname, HostnameError, MeshGateway, PodInboundRole,
+    VirtualOutbound, ZoneIngress,
 };
 use torii_resource::policy::Policy;
 use torii_resource::tags::{MESH, SERVICE, TagRank, Tags};
@@ -21,7 +22,11 @@ use crate::hostname_table::{
 };
 use crate::lease::VipLeases;
 use crate::origin::{HostnameCreator, HostnameOrigin};
-use crate::validation::{self, SUFFIX};
+use crate::validation;
+
+use external::ExternalSource;
+use gateway::CrossMeshListener;
+pub use gateway::generated_gateway_names;
 
 /// Port on which every `<service>.mesh` hostname is reachable, regardless of the ports that the
 /// service's instances listen on.
@@ -49,27 +54,6 @@ struct MeshSources {
     instances: BTreeSet<Tags>,
     external_services: BTreeSet<ExternalSource>,
     virtual_outbounds: BTreeMap<Arc<str>, (Stamp, <VirtualOutbound as Kind>::Spec)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct ExternalSource {
-    name: Arc<str>,
-    service: Arc<str>,
-    port: u16,
-    /// The host of the external address, which applications already use for the service. `None` if
-    /// mesh DNS must not resolve it to a VIP.
-    host: Option<Arc<str>>,
-}
-
-/// A listener of a cross-mesh gateway.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct CrossMeshListener {
-    mesh: Arc<str>,
-    gateway: Arc<str>,
-    index: usize,
-    name: String,
-    port: u16,
-    tags: Tags,
 }
 
 impl HostnameSources {
@@ -113,13 +97,14 @@ impl HostnameSources {
             let networking = spec.networking.unwrap_or_default();
             if let Some((host, port)) = split_host_port(&networking.address) {
                 let host = (!networking.disable_host_dns_entry).then_some(host);
-                self.add_external_service(mesh, name, service, port, host);
+                self.add_external_service(mesh, (name, resource.created), service, port, host);
             }
         } else if kind == MeshGateway::DESCRIPTOR.name {
             let spec = resource.decode::<MeshGateway>().unwrap_or_default();
             let conf = spec.conf.unwrap_or_default();
             let selector = spec.selectors.first().map(|selector| &selector.r#match);
-            self.add_gateway(mesh, name, (&spec.tags, selector), &conf.listeners);
+            let names = (name, &generated_gateway_names(resource));
+            self.add_gateway(mesh, names, (&spec.tags, selector), &conf.listeners);
         } else if kind == VirtualOutbound::DESCRIPTOR.name
             && let Ok(policy) = Policy::decode(resource)
         {
@@ -136,7 +121,7 @@ impl HostnameSources {
 
     /// Adds a Dataplane inbound.
     pub fn add_instance(&mut self, mesh: &str, tags: &Tags, port: u32) {
-        if port == Dataplane::SERVICELESS_PORT {
+        if port == Dataplane::SERVICELESS_PORT || !PodInboundRole::is_load_balanced(tags) {
             return;
         }
         if let Some(service) = tags.get(SERVICE).filter(|name| !name.is_empty()) {
@@ -228,75 +213,6 @@ impl HostnameSources {
         }
     }
 
-    /// Adds an ExternalService. Pass `host` if the external hostname should also resolve to it.
-    pub fn add_external_service(
-        &mut self,
-        mesh: &str,
-        name: &str,
-        service: &str,
-        port: u32,
-        host: Option<&str>,
-    ) {
-        let Ok(port) = u16::try_from(port) else {
-            return;
-        };
-        if service.is_empty() {
-            return;
-        }
-        self.mesh_mut(mesh)
-            .external_services
-            .insert(ExternalSource {
-                name: Arc::from(name),
-                service: Arc::from(service),
-                port,
-                // An IP address needs no DNS record, and localhost must never resolve to a VIP.
-                host: host
-                    .filter(|host| {
-                        host.parse::<IpAddr>().is_err() && !validation::is_localhost(host)
-                    })
-                    .map(Arc::from),
-            });
-    }
-
-    /// Adds the cross-mesh listeners of a MeshGateway. `tags` are common to all its listeners, and
-    /// `selector` is its only selector. Does nothing if the selector has no service tag.
-    pub fn add_gateway<'a>(
-        &mut self,
-        mesh: &str,
-        name: &str,
-        (tags, selector): (&Tags, Option<&Tags>),
-        listeners: impl IntoIterator<Item = &'a Listener>,
-    ) {
-        let Some(selector) = selector.filter(|selector| selector.contains_key(SERVICE)) else {
-            return;
-        };
-        for (index, listener) in listeners.into_iter().enumerate() {
-            let Some(port) = u16::try_from(listener.port)
-                .ok()
-                .filter(|_| listener.cross_mesh)
-            else {
-                continue;
-            };
-            // Merge the tags in the same way as gateways and ingresses do (mesh-traffic §5.1).
-            let mesh_tag = Tags::from([(MESH.to_owned(), mesh.to_owned())]);
-            let merged = [tags, &listener.tags, &mesh_tag, selector]
-                .into_iter()
-                .flatten();
-            let host =
-                Some(&listener.hostname).filter(|host| !host.is_empty() && !host.contains('*'));
-            self.cross_mesh_listeners.insert(CrossMeshListener {
-                mesh: Arc::from(mesh),
-                gateway: Arc::from(name),
-                index,
-                name: host.map_or_else(|| format!("internal.{name}.{mesh}.{SUFFIX}"), Clone::clone),
-                port,
-                tags: merged
-                    .map(|(key, value)| (key.clone(), value.clone()))
-                    .collect(),
-            });
-        }
-    }
-
     /// Adds a VirtualOutbound.
     pub fn add_virtual_outbound(&mut self, policy: &Policy<VirtualOutbound>) {
         let value = (policy.created, policy.spec.clone());
@@ -323,7 +239,10 @@ impl HostnameSources {
             let names = self.lingering.iter();
             names.flat_map(|(name, origin)| local.lingering_claims(name, origin))
         });
-        let conflicts = self.meshes.get(mesh).map(MeshSources::template_conflicts);
+        let conflicts = self.meshes.get(mesh).map(|mesh| {
+            let addresses = external::address_conflicts(&mesh.external_services);
+            [mesh.template_conflicts(), addresses].concat()
+        });
         let claims = local.chain(cross_mesh).chain(removed).chain(lingering);
         HostnameTable::from_claims(claims).with_conflicts(conflicts.unwrap_or_default())
     }
@@ -373,12 +292,10 @@ impl MeshSources {
         for (name, (created, spec)) in &self.virtual_outbounds {
             for (_, rank, generated) in self.generate_hostnames(&external_tags, spec) {
                 let Ok(hostname) = generated else { continue };
+                let provider = HostnameProvider::VirtualOutbound(name.clone());
                 claims.push(HostnameClaim {
-                    name: hostname.host,
-                    port: hostname.port,
-                    tags: hostname.tags,
-                    provider: HostnameProvider::VirtualOutbound(name.clone()),
-                    order: (Reverse(rank), Reverse(*created)),
+                    order: ClaimOrder::Generated(Reverse(rank), Reverse(*created)),
+                    ..HostnameClaim::new(hostname.host, hostname.port, hostname.tags, provider)
                 });
             }
         }
@@ -406,12 +323,10 @@ impl MeshSources {
         policies.filter_map(|(_, (created, spec))| {
             let generated = VirtualOutbound::parse_hostname(spec, name)?;
             let service = generated.tags.get(SERVICE)?;
+            let provider = HostnameProvider::RemovedService(Arc::from(service.as_str()));
             Some(HostnameClaim {
-                provider: HostnameProvider::RemovedService(Arc::from(service.as_str())),
-                name: generated.host,
-                port: generated.port,
-                tags: generated.tags,
-                order: (Reverse(TagRank::default()), Reverse(*created)),
+                order: ClaimOrder::Generated(Reverse(TagRank::default()), Reverse(*created)),
+                ..HostnameClaim::new(generated.host, generated.port, generated.tags, provider)
             })
         })
     }
@@ -465,50 +380,10 @@ impl MeshSources {
     }
 }
 
-impl ExternalSource {
-    fn claims(&self) -> Vec<HostnameClaim> {
-        let claim = |name: &str, port| HostnameClaim {
-            name: name.to_owned(),
-            port,
-            tags: service_tags(&self.service),
-            provider: HostnameProvider::ExternalService(self.name.clone()),
-            order: ClaimOrder::default(),
-        };
-        let service_hostname = format!("{}.{SUFFIX}", self.service);
-        let names = [Some(service_hostname.as_str()), self.host.as_deref()];
-        let names = names.into_iter().flatten();
-        // Every name is claimed on both the external port and port 80. Claim the external port
-        // first, so that an ExternalService whose external port is 80 keeps it.
-        names
-            .flat_map(|name| [claim(name, self.port), claim(name, HTTP_PORT)])
-            .collect()
-    }
-}
-
-impl CrossMeshListener {
-    fn claim(&self) -> HostnameClaim {
-        HostnameClaim {
-            name: self.name.clone(),
-            port: self.port,
-            tags: self.tags.clone(),
-            provider: HostnameProvider::Gateway {
-                mesh: self.mesh.clone(),
-                name: self.gateway.clone(),
-            },
-            order: ClaimOrder::default(),
-        }
-    }
-}
-
 /// Returns the claim of a service to its default hostname.
 fn service_claim(service: &str, provider: HostnameProvider) -> HostnameClaim {
-    HostnameClaim {
-        name: validation::service_hostname(service),
-        port: HTTP_PORT,
-        tags: service_tags(service),
-        provider,
-        order: ClaimOrder::default(),
-    }
+    let name = validation::service_hostname(service);
+    HostnameClaim::new(name, HTTP_PORT, service_tags(service), provider)
 }
 
 fn service_tags(service: &str) -> Tags {

@@ -15,6 +15,7 @@
 
 mod ack;
 mod new_listeners;
+mod pending;
 mod plan;
 mod progress;
 mod removal;
@@ -22,6 +23,7 @@ mod timers;
 mod type_state;
 mod warming;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,6 +67,10 @@ pub struct Session {
     last_nonce: u64,
     progress: ProxyProgress,
     subscription_limit_exceeded: bool,
+    /// Whether any desired listener has used scoped routes. Saves scanning the listeners if not.
+    may_have_scopes: bool,
+    /// The listeners that changed since the configuration was last fully sent.
+    changed_listeners: BTreeSet<Arc<str>>,
 }
 
 impl Session {
@@ -82,6 +88,8 @@ impl Session {
             last_nonce: 0,
             progress: ProxyProgress::default(),
             subscription_limit_exceeded: false,
+            may_have_scopes: false,
+            changed_listeners: BTreeSet::new(),
         }
     }
 
@@ -160,26 +168,32 @@ impl Session {
     /// Stores a new desired configuration and returns `true`. Returns `false` for an older
     /// revision, so that Envoy is never rolled back.
     fn on_desired(&mut self, desired: Arc<DesiredConfig>) -> bool {
-        let previous = self.desired.take();
-        if let Some(previous) = previous {
-            if desired.revision < previous.revision {
-                self.desired = Some(previous);
-                return false;
-            }
-            let mut changed = false;
-            for type_url in TypeUrl::ALL {
-                if !same_resources(type_url, &previous.snapshot, &desired.snapshot) {
-                    self.types[type_url as usize].on_desired(type_url, &desired.snapshot);
-                    changed = true;
+        let previous = self.desired.clone();
+        if (previous.as_ref()).is_some_and(|previous| desired.revision < previous.revision) {
+            return false;
+        }
+        let (empty, snapshot) = (XdsSnapshot::new(), &*desired.snapshot);
+        let before = previous.as_ref().map_or(&empty, |before| &before.snapshot);
+        let mut has_changes = false;
+        for type_url in TypeUrl::ALL {
+            let changed: Vec<_> = snapshot.changed_since(type_url, before).cloned().collect();
+            if type_url == TypeUrl::Listener {
+                for name in &changed {
+                    let Some(listener) = snapshot.get(type_url, name) else {
+                        self.changed_listeners.remove(name);
+                        continue;
+                    };
+                    self.may_have_scopes |= listener.scoped;
+                    self.changed_listeners.insert(name.clone());
                 }
             }
-            if changed {
-                self.on_config_change();
+            if !changed.is_empty() {
+                self.types[type_url as usize].on_desired(type_url, snapshot, changed);
+                has_changes = true;
             }
-        } else {
-            for type_url in TypeUrl::ALL {
-                self.types[type_url as usize].on_desired(type_url, &desired.snapshot);
-            }
+        }
+        if has_changes {
+            self.on_config_change();
         }
         let clusters = &self.types[TypeUrl::Cluster as usize];
         self.warming.on_desired(clusters, &desired.snapshot);
@@ -195,16 +209,6 @@ pub(crate) fn is_wildcard_type(type_url: TypeUrl) -> bool {
         type_url,
         TypeUrl::Cluster | TypeUrl::Listener | TypeUrl::ScopedRoute
     )
-}
-
-/// Returns whether two snapshots have the same resources of a type. Cheap if most resources are
-/// shared.
-fn same_resources(type_url: TypeUrl, a: &XdsSnapshot, b: &XdsSnapshot) -> bool {
-    a.of_type(type_url).len() == b.of_type(type_url).len()
-        && a.of_type(type_url).zip(b.of_type(type_url)).all(|(a, b)| {
-            Arc::ptr_eq(a, b)
-                || (a.name == b.name && a.version == b.version && a.clusters == b.clusters)
-        })
 }
 
 #[cfg(test)]

@@ -16,13 +16,14 @@ use torii_api_types::explain::{
     BackendProblem, BackendTrace, NormalizedRequest, OutboundExplanation, OutboundOutcome,
     OutboundQuery, default_port,
 };
-use torii_ir::{Diagnostics, Endpoint};
+use torii_ir::{Diagnostics, Endpoint, Endpoints, ResourceRef};
 use torii_mesh::{SidecarView, VipOutbound};
 use torii_resource::kinds::{self, TrafficPermission};
 use torii_resource::tags::SERVICE;
 use torii_resource::{CompactMap, ResourceKey, policy};
 use torii_translate::outbound::{
-    OutboundResolver, ServedOutbound, WeightedDestination, is_passthrough_enabled, outbounds,
+    AddressOutbound, OutboundResolver, ServedOutbound, WeightedDestination, is_passthrough_enabled,
+    outbounds,
 };
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{self, ClusterSpec};
@@ -75,7 +76,7 @@ fn evaluate_request(
     let hostname = find_hostname(view, &name);
     let address = match (hostname, literal_address(&name)) {
         (Some(hostname), _) => hostname.addresses.first().copied().map(IpAddr::V4),
-        (None, address) => address,
+        (None, address) => address.or(context.kubernetes_address),
     };
     explanation.name = hostname
         .and_then(|item| item.names.first())
@@ -102,7 +103,10 @@ fn evaluate_request(
     let vip_outbound = tags
         .as_ref()
         .map(|tags| ServedOutbound::for_vip(&address_text, port, tags));
-    let Some(outbound) = configured.or(vip_outbound) else {
+    let generated = AddressOutbound::find(view, SocketAddr::new(address, port));
+    let generated = generated.filter(|_| !view.proxy.own_ips().contains(&address));
+    let generated = generated.as_ref().map(AddressOutbound::served);
+    let Some(outbound) = configured.or(vip_outbound).or(generated) else {
         return no_listener_outcome(view, redirected, hostname, (address, port));
     };
     explanation.listener = Some(outbound.listener_name());
@@ -241,10 +245,13 @@ fn route_outcome(
         .sum();
     let backends = destinations.iter().map(|share| {
         let trace = backend::share(&share.cluster, share.weight, total);
+        let pod = share
+            .pod_protocol
+            .map(|_| (outbound.address, outbound.port));
         trace_endpoints(
             (context, observed),
             &client,
-            share,
+            (share, pod),
             trace,
             protocol.is_http(),
             report,
@@ -255,11 +262,12 @@ fn route_outcome(
     }
 }
 
-/// Adds a destination's endpoints to its trace, and the reason if the request would fail.
+/// Adds a destination's endpoints to its trace, and the reason if the request would fail. `pod` is
+/// the IP and port if the destination is a single pod.
 fn trace_endpoints(
     (context, observed): (&OutboundContext, &Observations<'_>),
     client: &OutboundResolver<'_>,
-    share: &WeightedDestination,
+    (share, pod): (&WeightedDestination, Option<(&str, u32)>),
     trace: BackendTrace,
     http: bool,
     report: &mut Diagnostics,
@@ -302,6 +310,10 @@ fn trace_endpoints(
             ..trace
         };
     };
+    let in_mesh = match pod {
+        Some(address) => Some(pod_endpoint(&context.view, in_mesh, address, share)),
+        None => in_mesh,
+    };
     let endpoints: Vec<_> = backend::endpoints(&cluster, in_mesh.as_ref()).collect();
     let empty_reason = in_mesh
         .as_ref()
@@ -335,6 +347,30 @@ fn trace_endpoints(
             .collect(),
         problem,
         ..trace
+    }
+}
+
+/// Returns the only endpoint of a pod's address. The sidecar connects to it even if it is not among
+/// the `ready` endpoints of its service, in which case only its service tag is known.
+fn pod_endpoint(
+    view: &SidecarView,
+    ready: Option<Endpoints>,
+    (ip, port): (&str, u32),
+    share: &WeightedDestination,
+) -> Endpoints {
+    let mut ready = ready.into_iter().flat_map(|ready| ready.endpoints);
+    let known = ready.find(|endpoint| endpoint.host == ip);
+    let (tags, source) = known.map(|known| (known.tags, known.source)).unzip();
+    let mesh = || ResourceRef::of::<kinds::Mesh>("", view.mesh.name.clone()).field("");
+    Endpoints {
+        endpoints: vec![Endpoint {
+            host: ip.to_owned(),
+            port,
+            weight: 1,
+            tags: tags.unwrap_or_else(|| (&share.destination).into()),
+            source: source.unwrap_or_else(mesh),
+        }],
+        ..Endpoints::default()
     }
 }
 

@@ -18,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::CustomResourceExt as _;
 use serde_json::json;
 use torii_resource::kind::Descriptor;
-use torii_resource::kinds::{Config, GlobalSecret, Secret};
+use torii_resource::kinds::{Config, GlobalSecret, KubernetesService, Secret};
 use torii_resource::registry::KINDS;
 use torii_resource::{Kind as _, Scope};
 
@@ -37,13 +37,14 @@ pub fn definitions() -> Vec<CustomResourceDefinition> {
     definitions
 }
 
-/// Returns the registry kinds that have a CRD. The other kinds map to Kubernetes Secrets and
-/// ConfigMaps.
+/// Returns the registry kinds that have a CRD. The other kinds map to Kubernetes Secrets,
+/// ConfigMaps and Services.
 pub fn kinds() -> impl Iterator<Item = &'static Descriptor> {
     let core = [
         Secret::DESCRIPTOR.name,
         GlobalSecret::DESCRIPTOR.name,
         Config::DESCRIPTOR.name,
+        KubernetesService::DESCRIPTOR.name,
     ];
     KINDS
         .iter()

@@ -1,6 +1,7 @@
 //! Pod controller: creates a Dataplane in the zone for each pod with a sidecar (kubernetes §2).
 //!
-//! The Dataplane is a pure function of the pod, its namespace and the Services that select it.
+//! The Dataplane is a pure function of the pod, its namespace and the Services that select it. The
+//! controller also reports the addresses of each Service, as a KubernetesService.
 
 mod cache;
 mod controller;
@@ -8,7 +9,9 @@ mod dataplane;
 mod gc;
 mod inbound;
 mod observed;
+mod other_pods;
 mod ownership;
+mod service_addresses;
 mod service_upstream;
 #[cfg(test)]
 mod tests;

@@ -15,4 +15,4 @@ mod status_poll;
 use controller::api_resource;
 pub(crate) use controller::{CONTROLLER, ResourceSyncContext, kinds, start, target_mode};
 pub(crate) use convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
-pub(crate) use state::SyncState;
+pub(crate) use state::{ApplyResult, SyncState};

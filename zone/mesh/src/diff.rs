@@ -2,6 +2,7 @@
 //! did not change.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -20,6 +21,8 @@ pub struct ViewChanges {
     pub services: BTreeSet<Arc<str>>,
     /// Hostnames that were added, removed or retargeted. Lists primary hostnames only, not aliases.
     pub hostnames: BTreeSet<Arc<str>>,
+    /// Addresses other than VIPs that were added, removed or retargeted.
+    pub addresses: BTreeSet<SocketAddr>,
 }
 
 // The views are destructured exhaustively, so that a new field does not compile until it is
@@ -56,6 +59,7 @@ impl OutboundView {
         let Self {
             upstreams,
             hostnames,
+            addresses,
             cross_mesh,
             policies,
         } = self;
@@ -64,6 +68,7 @@ impl OutboundView {
         }
         let mut changes = ViewChanges::default();
         diff_keys(hostnames, &before.hostnames, &mut changes.hostnames);
+        diff_keys(addresses, &before.addresses, &mut changes.addresses);
         upstreams.changes_since(&before.upstreams, &mut changes.services)?;
         for (now, before) in cross_mesh.values().zip(before.cross_mesh.values()) {
             let CrossMeshGateways { upstreams, ca } = now;
@@ -136,10 +141,10 @@ fn is_same_external(left: &Arc<ExternalServiceView>, right: &Arc<ExternalService
 }
 
 /// Adds the keys whose values differ between the maps. Skips the subtrees that they share.
-fn diff_keys<T: PartialEq>(
-    now: &OrdMap<Arc<str>, T>,
-    before: &OrdMap<Arc<str>, T>,
-    names: &mut Names,
+fn diff_keys<K: Ord + Clone, T: PartialEq>(
+    now: &OrdMap<K, T>,
+    before: &OrdMap<K, T>,
+    names: &mut BTreeSet<K>,
 ) {
     let changed_keys = before.diff(now).map(|item| match item {
         DiffItem::Add(name, _) | DiffItem::Remove(name, _) => name,

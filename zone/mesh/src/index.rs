@@ -4,6 +4,7 @@
 //! The index determines which proxies may need new configuration. It does not render that
 //! configuration.
 
+mod addresses;
 mod apply;
 mod available_services;
 mod contents;
@@ -37,11 +38,11 @@ use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_proto::torii::status::v1::ServedGateway;
 use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
+use crate::host_addresses::HostAddresses;
 use crate::model::{IndexedEgress, ProxyId, ZoneProxy};
-use crate::view::{
-    EgressView, GatewayView, HostAddresses, IngressView, MissingSecretPolicy, SidecarView,
-};
+use crate::view::{EgressView, GatewayView, IngressView, MissingSecretPolicy, SidecarView};
 
+use addresses::KubernetesServices;
 use apply::split_result;
 use available_services::AvailableServices;
 use contents::ResourceSet;
@@ -154,6 +155,7 @@ impl Index {
                 cas: BTreeMap::new(),
                 missing_secrets: MissingSecretPolicy::Missing,
                 vip_cidrs: Arc::default(),
+                kubernetes_services: KubernetesServices::default(),
             },
             hostnames: MeshHostnames::default(),
             decode_errors: BTreeMap::new(),
@@ -205,6 +207,7 @@ impl Index {
             // handles.
             let handled_separately = [
                 kinds::Dataplane::DESCRIPTOR.name,
+                kinds::KubernetesService::DESCRIPTOR.name,
                 kinds::ZoneIngress::DESCRIPTOR.name,
             ];
             egress_inputs_changed |= !handled_separately.contains(&key.kind.as_str())
@@ -212,7 +215,7 @@ impl Index {
             self.apply_change(&key, resource.as_deref(), &mut affected);
         }
         for mesh in self.meshes.values_mut() {
-            mesh.finish_batch();
+            mesh.finish_batch(&self.context, &mut affected);
         }
         self.refresh_available_services(&mut affected);
         if egress_inputs_changed {
@@ -262,6 +265,15 @@ impl Index {
         stale.extend(egresses.map(|name| ResourceKey::of::<kinds::ZoneEgress>("", name)));
         let ingresses = self.ingresses.names();
         stale.extend(ingresses.map(|name| ResourceKey::of::<kinds::ZoneIngress>("", name)));
+        let (kind, services) = (
+            kinds::KubernetesService::DESCRIPTOR.name,
+            &self.context.kubernetes_services,
+        );
+        stale.extend(
+            services
+                .names()
+                .map(|name| ResourceKey::new(kind, "", name)),
+        );
         stale.retain(|key| !resources.contains_key(key));
         let removals = stale.into_iter().map(|key| (key, None));
         self.apply_with(

@@ -8,6 +8,7 @@
 //! Pure: no I/O, clock or randomness.
 
 mod diff;
+mod host_addresses;
 mod index;
 mod model;
 mod protocol;
@@ -15,19 +16,21 @@ pub mod select;
 mod view;
 
 pub use diff::ViewChanges;
+pub use host_addresses::HostAddresses;
 pub use index::{
     AffectedProxies, Index, Instance, PortConflict, ShadowedGateway, UnresolvedReason,
     UnusedResource,
 };
 pub use model::{
-    AcceptorIngress, Egress, Endpoint, ExportedMesh, ExportedPort, ExportedService, Gateway,
-    GatewayProxy, IndexedExternalService, IndexedRoute, IngressTunnels, InitiatorIngress,
-    ListenerPolicies, LocalAddresses, LoopReason, MeshSettings, ProxyId, RemoteEndpoint,
+    AcceptorIngress, AddressTarget, Egress, Endpoint, ExportedMesh, ExportedPort, ExportedService,
+    Gateway, GatewayProxy, IndexedExternalService, IndexedRoute, IngressTunnels, InitiatorIngress,
+    ListenerPolicies, LocalAddresses, LoopReason, MeshSettings, PodPort, ProxyId, RemoteEndpoint,
     RemoteService, SecretData, Service, SidecarProxy, ZoneProxy, is_ready, parse_ip,
 };
 pub use protocol::Protocol;
 pub use view::{
-    CrossMeshGateways, EgressMesh, EgressService, EgressView, ExternalServiceView,
-    GatewayGroupView, GatewayView, HostAddresses, IngressView, ListenerView, MissingSecretPolicy,
-    OutboundView, SidecarView, UpstreamView, VipOutbound, VipOutbounds, VipTarget,
+    AddressOutbounds, CrossMeshGateways, EgressMesh, EgressService, EgressView,
+    ExternalServiceView, GatewayGroupView, GatewayView, IngressView, ListenerView,
+    MissingSecretPolicy, OutboundView, SidecarView, UpstreamView, VipOutbound, VipOutbounds,
+    VipTarget,
 };

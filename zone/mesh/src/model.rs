@@ -1,6 +1,7 @@
 //! Resources in the form that the index stores: decoded once when they are applied, and reduced to
 //! what the renderers need.
 
+mod address;
 mod dataplane;
 mod egress;
 mod exported;
@@ -21,6 +22,8 @@ use std::fmt;
 
 use torii_resource::{Kind as _, ResourceKey, kinds};
 
+pub(crate) use address::{AddressClaim, AddressOwner};
+pub use address::{AddressTarget, PodPort};
 pub use dataplane::{GatewayProxy, SidecarProxy, is_ready};
 pub(crate) use dataplane::{
     IndexedDataplane, IndexedInbound, PackedSidecar, admin_endpoint, service_and_mesh,

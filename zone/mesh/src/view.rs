@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -14,10 +14,12 @@ use torii_resource::policy::{AttachmentPoint, Policy, PolicyKind};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_vip::ActiveVipCidrs;
 
+use crate::host_addresses::HostAddresses;
 use crate::model::{
-    Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService, IndexedRoute,
-    IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, PolicySet, RemoteService,
-    SecretData, Service, SidecarProxy, ZoneProxy, assert_applies_to, service_and_mesh,
+    AddressTarget, Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService,
+    IndexedRoute, IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, PolicySet,
+    RemoteService, SecretData, Service, SidecarProxy, ZoneProxy, assert_applies_to,
+    service_and_mesh,
 };
 use crate::protocol::Protocol;
 
@@ -109,9 +111,6 @@ pub struct UpstreamView {
     /// How to handle missing secrets.
     pub missing_secrets: MissingSecretPolicy,
 }
-
-/// IP addresses by hostname.
-pub type HostAddresses = BTreeMap<Arc<str>, Arc<str>>;
 
 /// How to handle a referenced secret that does not exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -251,6 +250,9 @@ pub struct OutboundView {
     pub upstreams: UpstreamView,
     /// The hostnames that applications may resolve, with their VIPs.
     pub hostnames: VipOutbounds,
+    /// The addresses of Kubernetes Services, pods and ExternalServices that applications may reach.
+    /// Includes those of the proxy's own pod, so that replicas can share the map.
+    pub addresses: AddressOutbounds,
     /// The referenced cross-mesh gateways, by mesh. May include the proxy's own mesh.
     pub cross_mesh: BTreeMap<Arc<str>, CrossMeshGateways>,
     /// All policies of the mesh.
@@ -264,6 +266,9 @@ impl OutboundView {
         self.policies.of_kind()
     }
 }
+
+/// The targets of addresses other than VIPs.
+pub type AddressOutbounds = OrdMap<SocketAddr, AddressTarget>;
 
 /// VIP outbounds by primary hostname.
 pub type VipOutbounds = OrdMap<Arc<str>, Arc<VipOutbound>>;

@@ -8,7 +8,7 @@ use prost::Message as _;
 use torii_ir::{self as ir, ExternalEndpoint, Protocol, Upstream};
 use torii_proto::envoy::config::cluster::v3::{Cluster, UpstreamConnectionOptions};
 use torii_proto::envoy::config::cluster::v3::cluster::{
-    ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig,
+    ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig, LbPolicy,
 };
 use torii_proto::envoy::config::core::v3::{
     Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions as Common, TcpKeepalive,
@@ -51,16 +51,36 @@ pub(crate) fn render(name: &str, cluster: &ir::Cluster) -> XdsResource {
                 eds_config: Some(wire::ads()),
                 ..EdsClusterConfig::default()
             });
-            let tls = tls.as_ref().map(context::upstream_mesh);
-            let (socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
-            message.transport_socket = socket;
-            XdsResource::new(name, &message).with_secrets(secrets.unwrap_or_default())
+            with_mesh_tls(message, tls.as_ref())
         }
         Upstream::External { endpoints, ipv6 } => {
             let body = encode_external(message, &cluster.service, endpoints, *ipv6);
             XdsResource::from_body(name, body)
         }
     }
+}
+
+/// Renders a cluster in the mesh that connects to the address that the application connected to.
+/// All pods of a service can therefore share it.
+pub(crate) fn render_original_dst(name: &str, cluster: &ir::Cluster) -> XdsResource {
+    let discovery = ClusterDiscoveryType::Type(DiscoveryType::OriginalDst as i32);
+    let message = Cluster {
+        cluster_discovery_type: Some(discovery),
+        lb_policy: LbPolicy::ClusterProvided as i32,
+        ..base_cluster(name, cluster)
+    };
+    let tls = match &cluster.upstream {
+        Upstream::Mesh { tls, .. } => tls.as_ref(),
+        Upstream::External { .. } => None,
+    };
+    with_mesh_tls(message, tls)
+}
+
+fn with_mesh_tls(mut cluster: Cluster, tls: Option<&ir::MeshTls>) -> XdsResource {
+    let tls = tls.map(context::upstream_mesh);
+    let (socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
+    cluster.transport_socket = socket;
+    XdsResource::new(&cluster.name, &cluster).with_secrets(secrets.unwrap_or_default())
 }
 
 /// Encodes a cluster with inline endpoints, each with its own TLS settings.

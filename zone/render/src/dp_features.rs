@@ -24,7 +24,7 @@ pub struct DataplaneFeatures {
 }
 
 /// How the DNS proxy of a data plane agent gets the mesh hostnames (names §1).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DnsMode {
     /// The agent fetches the whole table from Envoy on this Unix socket.
     Socket(Arc<str>),

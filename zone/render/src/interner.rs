@@ -4,14 +4,15 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use crate::mesh::proxy::sidecar::SharedSidecarState;
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
 
 /// Minimum table size at which entries of dropped resources are purged.
 const MIN_PURGE_SIZE: usize = 1_024;
 
-/// Holds weak references to the xDS resources in use. Clones share the same table.
+/// Holds weak references to the xDS resources and the sidecar state in use. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct XdsInterner(Arc<Mutex<InternedResources>>);
+pub struct XdsInterner(Arc<Mutex<InternedResources>>, Arc<SharedSidecarState>);
 
 #[derive(Debug, Default)]
 struct InternedResources {
@@ -21,6 +22,11 @@ struct InternedResources {
 }
 
 impl XdsInterner {
+    /// Returns the rendering state that sidecars share.
+    pub(crate) fn sidecars(&self) -> &SharedSidecarState {
+        &self.1
+    }
+
     /// Returns an equal resource that is already in use, or else registers and returns `resource`.
     pub(crate) fn intern(&self, type_url: TypeUrl, resource: Arc<XdsResource>) -> Arc<XdsResource> {
         // Poisoning can be ignored because the map is consistent after every statement.

@@ -3,11 +3,12 @@
 //!
 //! This module is independent of gateways, policies and ADS sessions.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -279,11 +280,11 @@ fn sorted(names: impl IntoIterator<Item = Arc<str>>) -> Vec<Arc<str>> {
 
 /// All xDS resources of one proxy, by type and name.
 ///
-/// Two snapshots are equal if their names and versions are equal. Cloning is cheap because the map
-/// of each type is copied on write.
+/// Two snapshots are equal if their names and versions are equal. Clones share structure, so
+/// cloning, changing and comparing them takes time proportional to their differences.
 #[derive(Clone, Default)]
 pub struct XdsSnapshot {
-    types: [Arc<BTreeMap<Arc<str>, Arc<XdsResource>>>; TypeUrl::ALL.len()],
+    types: [OrdMap<Arc<str>, Arc<XdsResource>>; TypeUrl::ALL.len()],
 }
 
 impl XdsSnapshot {
@@ -299,7 +300,7 @@ impl XdsSnapshot {
         resource: impl Into<Arc<XdsResource>>,
     ) -> Option<Arc<XdsResource>> {
         let resource = resource.into();
-        Arc::make_mut(&mut self.types[type_url.index()]).insert(resource.shared_name(), resource)
+        self.types[type_url.index()].insert(resource.shared_name(), resource)
     }
 
     /// Inserts a resource unless an equal one is already present, which then keeps its `Arc`.
@@ -310,8 +311,7 @@ impl XdsSnapshot {
         }
     }
 
-    /// Returns a snapshot in which each resource is replaced by `transform`. The maps are built in
-    /// bulk because incremental inserts leave B-tree nodes half empty.
+    /// Returns a snapshot in which each resource is replaced by `transform`.
     pub(crate) fn map(
         &self,
         mut transform: impl FnMut(TypeUrl, &Arc<XdsResource>) -> Arc<XdsResource>,
@@ -320,18 +320,16 @@ impl XdsSnapshot {
             let resources = self
                 .of_type(type_url)
                 .map(|resource| transform(type_url, resource));
-            Arc::new(
-                resources
-                    .map(|resource| (resource.shared_name(), resource))
-                    .collect(),
-            )
+            resources
+                .map(|resource| (resource.shared_name(), resource))
+                .collect()
         });
         Self { types }
     }
 
     /// Removes and returns a resource.
     pub fn remove(&mut self, type_url: TypeUrl, name: &str) -> Option<Arc<XdsResource>> {
-        Arc::make_mut(&mut self.types[type_url.index()]).remove(name)
+        self.types[type_url.index()].remove(name)
     }
 
     /// Replaces all resources of one type with those of `other`.
@@ -342,10 +340,25 @@ impl XdsSnapshot {
     /// Returns whether both snapshots share the same map for a type. `false` does not imply that
     /// the contents differ.
     pub(crate) fn shares_type(&self, type_url: TypeUrl, other: &Self) -> bool {
-        Arc::ptr_eq(
+        let (own, other) = (
             &self.types[type_url.index()],
             &other.types[type_url.index()],
-        )
+        );
+        own.ptr_eq(other) || own.is_empty() && other.is_empty()
+    }
+
+    /// Returns the names of the resources of one type that were added, removed or changed since
+    /// `before`.
+    pub fn changed_since<'a>(
+        &'a self,
+        type_url: TypeUrl,
+        before: &'a Self,
+    ) -> impl Iterator<Item = &'a Arc<str>> {
+        let changes = before.types[type_url.index()].diff(&self.types[type_url.index()]);
+        changes.map(|change| match change {
+            DiffItem::Add(name, _) | DiffItem::Remove(name, _) => name,
+            DiffItem::Update { new: (name, _), .. } => name,
+        })
     }
 
     /// Returns the resource with this type and name.
@@ -379,16 +392,11 @@ impl XdsSnapshot {
 
 impl PartialEq for XdsSnapshot {
     fn eq(&self, other: &Self) -> bool {
-        self.types.iter().zip(&other.types).all(|(left, right)| {
-            Arc::ptr_eq(left, right)
-                || left.len() == right.len()
-                    && left.iter().zip(&**right).all(
-                        |((name, resource), (other_name, other_resource))| {
-                            name == other_name
-                                && (Arc::ptr_eq(resource, other_resource)
-                                    || resource.version == other_resource.version)
-                        },
-                    )
+        TypeUrl::ALL.into_iter().all(|type_url| {
+            self.changed_since(type_url, other).all(|name| {
+                let [own, other] = [self, other].map(|snapshot| snapshot.get(type_url, name));
+                own.map(|own| &own.version) == other.map(|other| &other.version)
+            })
         })
     }
 }

@@ -190,28 +190,28 @@ async fn wait_for_work(watch: &mut Watch, names: &mut LookupSet) -> bool {
 
 /// Returns the persisted addresses.
 pub(crate) fn stored_addresses(view: &View) -> HostAddresses {
-    let entries = view.metadata_from(PREFIX).map_while(|(name, address)| {
-        let address = std::str::from_utf8(address).unwrap_or_default();
-        Some((name.strip_prefix(PREFIX)?.into(), address.into()))
+    let entries = view.metadata_from(PREFIX).map_while(|(name, list)| {
+        let (host, list) = (name.strip_prefix(PREFIX)?, std::str::from_utf8(list));
+        let addresses = list.unwrap_or_default().split(',');
+        Some(addresses.filter_map(move |address| Some((host, address.parse().ok()?))))
     });
-    entries.collect()
+    entries.flatten().collect()
 }
 
 /// Persists the addresses of new hostnames. If `full` is set, also updates changed addresses and
 /// removes unused ones.
 async fn persist(store: &Store, cached: &HostAddresses, full: bool) {
     let before = stored_addresses(&store.view());
-    let new = cached.iter().filter(|(host, address)| {
-        let before = before.get(*host);
-        before.is_none() || full && before != Some(address)
+    let new = cached.iter().filter(|(host, addresses)| {
+        let before = before.get(host);
+        before.is_none() || full && before != Some(addresses)
     });
-    let new = new.map(|(host, address)| {
-        let address = Bytes::copy_from_slice(address.as_bytes());
-        (format!("{PREFIX}{host}"), Some(address))
+    let new = new.map(|(host, _)| {
+        let list = Bytes::from(cached.resolve(host).join(","));
+        (format!("{PREFIX}{host}"), Some(list))
     });
-    let removed = before
-        .keys()
-        .filter(|host| full && !cached.contains_key(*host));
+    let hosts = before.iter().map(|(host, _)| host);
+    let removed = hosts.filter(|host| full && cached.get(host).is_none());
     let removed = removed.map(|host| (format!("{PREFIX}{host}"), None));
     let proposal = Proposal {
         metadata: new.chain(removed).collect(),
@@ -238,9 +238,10 @@ async fn resolve(
     let hosts = names.iter().map(|name| match name {
         Lookup::Endpoint(host) | Lookup::LoopbackCheck(host) => host,
     });
-    let mut resolved: HostAddresses = hosts
-        .filter_map(|host| Some((host.clone(), cached.get(host)?.clone())))
-        .collect();
+    let mut resolved = HostAddresses::default();
+    for host in hosts {
+        resolved.set(host.clone(), cached.get(host).cloned().unwrap_or_default());
+    }
     let lookups = futures::stream::iter(names).map(|name| async move {
         let (Lookup::Endpoint(host) | Lookup::LoopbackCheck(host)) = &name;
         let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((&**host, 0)));
@@ -248,7 +249,7 @@ async fn resolve(
         let all = all.map(|address| address.ip().to_canonical());
         let loopback_only = matches!(name, Lookup::LoopbackCheck(_));
         let candidates = all.filter(|ip| !loopback_only || ip.is_loopback() || ip.is_unspecified());
-        Some((host.clone(), preferred_address(candidates)))
+        Some((host.clone(), preferred_addresses(candidates)))
     });
     let mut results = pin!(lookups.buffer_unordered(MAX_CONCURRENT_LOOKUPS));
     let mut partial_delay = pin!(tokio::time::sleep(PARTIAL_RESULT_DELAY));
@@ -266,19 +267,15 @@ async fn resolve(
             None => return resolved,
             // The lookup failed or timed out.
             Some(None) => {}
-            Some(Some((host, Some(address)))) => {
-                resolved.insert(host, address);
-            }
-            Some(Some((host, None))) => {
-                resolved.remove(&host);
-            }
+            Some(Some((host, addresses))) => resolved.set(host, addresses),
         }
     }
 }
 
-/// Returns the lowest address. IPv4 sorts first and is reachable from every zone.
-fn preferred_address(addresses: impl Iterator<Item = IpAddr>) -> Option<Arc<str>> {
-    addresses.min().map(|ip| Arc::from(ip.to_string()))
+/// Returns the IPv4 addresses, which are reachable from every zone, or else the IPv6 addresses.
+fn preferred_addresses(addresses: impl Iterator<Item = IpAddr>) -> BTreeSet<IpAddr> {
+    let (v4, v6): (BTreeSet<_>, _) = addresses.partition(IpAddr::is_ipv4);
+    if v4.is_empty() { v6 } else { v4 }
 }
 
 #[cfg(test)]
@@ -308,13 +305,23 @@ mod tests {
         Resource::new::<Dataplane>("default", "d", &spec)
     }
 
+    /// Returns `host` with the comma-separated addresses.
+    fn records(host: &str, list: &str) -> HostAddresses {
+        let addresses = list.split(',');
+        addresses.map(|ip| (host, ip.parse().unwrap())).collect()
+    }
+
     #[test]
-    fn ipv4_address_is_preferred() {
-        let all = ["2600:1f18::5", "34.0.0.2", "100.0.0.1"].map(|ip| ip.parse().unwrap());
+    fn all_addresses_of_preferred_family_are_kept() {
+        let preferred = |list: &str| {
+            let all = preferred_addresses(list.split(',').map(|ip| ip.parse().unwrap()));
+            all.iter().map(ToString::to_string).collect::<Vec<_>>()
+        };
         assert_eq!(
-            preferred_address(all.into_iter()).as_deref(),
-            Some("34.0.0.2")
+            preferred("2600:1f18::5,100.0.0.1,34.0.0.2"),
+            ["34.0.0.2", "100.0.0.1"]
         );
+        assert_eq!(preferred("fd00::2,fd00::1"), ["fd00::1", "fd00::2"]);
     }
 
     #[test]
@@ -330,25 +337,18 @@ mod tests {
 
     #[tokio::test]
     async fn failed_lookup_keeps_cached_address() {
-        let cached = HostAddresses::from([(Arc::from("gone.invalid"), Arc::from("10.0.0.9"))]);
+        let cached = records("gone.invalid", "10.0.0.9");
         let names = ["gone.invalid", "never.invalid", "localhost"];
         let names = names.map(|name| Lookup::Endpoint(Arc::from(name)));
         let resolved = resolve(names.into(), &cached, |_| ()).await;
-        assert_eq!(&*resolved["gone.invalid"], "10.0.0.9");
-        assert!(!resolved.contains_key("never.invalid"));
-        assert!(
-            resolved["localhost"]
-                .parse::<IpAddr>()
-                .unwrap()
-                .is_loopback()
-        );
+        assert_eq!(resolved.resolve("gone.invalid"), ["10.0.0.9"]);
+        assert_eq!(resolved.get("never.invalid"), None);
+        let localhost = resolved.get("localhost").unwrap();
+        assert!(localhost.iter().all(IpAddr::is_loopback));
         // A loopback check ignores ordinary addresses.
         let names = ["10.0.0.9", "127.0.0.1"].map(|name| Lookup::LoopbackCheck(Arc::from(name)));
-        let resolved = resolve(names.into(), &HostAddresses::new(), |_| ()).await;
-        assert_eq!(
-            resolved.keys().map(|name| &**name).collect::<Vec<_>>(),
-            ["127.0.0.1"]
-        );
+        let resolved = resolve(names.into(), &HostAddresses::default(), |_| ()).await;
+        assert_eq!(resolved, records("127.0.0.1", "127.0.0.1"));
     }
 
     /// Otherwise the zone's proxies would lose these endpoints.
@@ -357,8 +357,7 @@ mod tests {
         let zone = TestZone::synced().await;
         zone.commit(vec![create(resource(&gateway("gw", "edge")))], None)
             .await;
-        let addresses =
-            |address: &str| HostAddresses::from([("west.invalid".into(), address.into())]);
+        let addresses = |first: &str| records("west.invalid", &format!("{first},10.0.0.10"));
         persist(&zone.store, &addresses("10.0.0.8"), false).await;
         persist(&zone.store, &addresses("10.0.0.9"), false).await;
         assert_eq!(
@@ -382,8 +381,11 @@ mod tests {
         let hosts = |index: &Index| index.view(&id("gw")).unwrap().group.upstreams.hosts.clone();
         assert_eq!(*handle.query(hosts).await.unwrap(), addresses("10.0.0.9"));
         stop.cancel();
-        persist(&zone.store, &HostAddresses::new(), true).await;
-        assert!(stored_addresses(&zone.store.view()).is_empty());
+        persist(&zone.store, &HostAddresses::default(), true).await;
+        assert_eq!(
+            stored_addresses(&zone.store.view()),
+            HostAddresses::default()
+        );
         zone.shutdown().await;
     }
 }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use torii_api::resources::system_change;
 use torii_auth::tls::write_private;
 use torii_resource::Resource;
+use torii_resource::kinds::KubernetesService;
 use torii_resource::registry::KINDS;
 use torii_runtime::clock;
 use torii_store::backup::{Backup, Header};
@@ -55,10 +56,16 @@ pub(crate) fn is_zone_only_kind(kind: &str) -> bool {
     })
 }
 
+/// Returns whether a zone's resources of this kind are saved in the file. KubernetesServices are
+/// not: they change often, and `torii-kube` writes them again. A standby gets them in its snapshot.
+fn is_saved_kind(kind: &str) -> bool {
+    kind != KubernetesService::DESCRIPTOR.name && is_zone_only_kind(kind)
+}
+
 /// Returns whether a successor of this zone restores the resource from the file or recomputes it.
 pub(crate) fn is_local_state(resource: &Resource) -> bool {
     let is_local =
-        VipLeases::is_zone_owned(&resource.key) || is_zone_only_kind(resource.key.kind.as_str());
+        VipLeases::is_zone_owned(&resource.key) || is_saved_kind(resource.key.kind.as_str());
     is_local && !replica::is_from_global(resource)
 }
 
@@ -72,7 +79,7 @@ fn allocator(view: &View) -> VipAllocator {
 fn should_save(allocator: VipAllocator, resource: &Resource) -> bool {
     let needs_saving = match VipLeases::is_zone_owned(&resource.key) {
         true => VipLeases::needs_backup(allocator, resource),
-        false => is_zone_only_kind(resource.key.kind.as_str()),
+        false => is_saved_kind(resource.key.kind.as_str()),
     };
     needs_saving && !replica::is_from_global(resource)
 }

@@ -1,5 +1,6 @@
 //! Resolves the outbounds of a sidecar to rules and destinations (mesh-traffic §2.3).
 
+mod address;
 mod model;
 mod rule;
 mod target;
@@ -8,9 +9,10 @@ use torii_ir::Diagnostics;
 use torii_mesh::{MeshSettings, Protocol, SidecarView, UpstreamView};
 use torii_resource::tags::Tags;
 
-use crate::upstream::backend::{self, DestinationInfo, ServiceInfo};
+use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use crate::upstream::policies::SidecarPolicies;
 
+pub use address::AddressOutbound;
 pub use model::{ServedOutbound, inbound_has_listener, outbounds};
 pub use target::{OutboundTarget, WeightedDestination};
 
@@ -39,7 +41,13 @@ impl<'a> OutboundResolver<'a> {
         outbound: ServedOutbound<'_>,
         report: &mut Diagnostics,
     ) -> Option<OutboundTarget<'a>> {
-        OutboundTarget::resolve(self.policies.select(outbound.service), outbound, report)
+        let route = self.policies.select(outbound.service);
+        let route = route.filter(|_| outbound.pod.is_none_or(|pod| pod.has_service));
+        let mut target = OutboundTarget::resolve(route, outbound, report)?;
+        if let Some(pod) = outbound.pod {
+            target.pin_to_pod(outbound, pod.protocol);
+        }
+        Some(target)
     }
 
     /// Returns the upstream view and the properties of a destination. Returns `None` for a mesh
@@ -61,10 +69,14 @@ impl<'a> OutboundResolver<'a> {
                     .upstreams
             }
         };
-        Some((
-            upstream,
-            backend::destination_info(upstream, &weighted.destination),
-        ))
+        let info = match weighted.pod_protocol {
+            Some(protocol) => DestinationInfo {
+                kind: UpstreamKind::Mesh,
+                protocol,
+            },
+            None => backend::destination_info(upstream, &weighted.destination),
+        };
+        Some((upstream, info))
     }
 
     /// Returns the common protocol of all destinations, or TCP if any is unknown.
@@ -77,6 +89,7 @@ impl<'a> OutboundResolver<'a> {
             .destinations()
             .flat_map(|weighted| match weighted.mesh {
                 Some(_) => vec![None],
+                None if weighted.pod_protocol.is_some() => vec![weighted.pod_protocol],
                 None => ServiceInfo::lookup(&self.policies.client.upstreams, &weighted.destination)
                     .protocols(&weighted.destination),
             });

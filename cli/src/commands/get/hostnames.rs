@@ -66,15 +66,17 @@ fn print_tables(list: &HostnameList) -> Result<(), Failure> {
     );
     for name in &list.names {
         let address = format_addresses(name);
-        for port in &name.ports {
-            let (number, meshes) = (port.port.to_string(), format_meshes(&port.meshes));
-            assigned.plain_row([
-                name.name.as_str(),
-                &address,
-                &number,
-                &port.provider,
-                &meshes,
-            ]);
+        for hostname in [&name.name].into_iter().chain(&name.aliases) {
+            for port in &name.ports {
+                let (number, meshes) = (port.port.to_string(), format_meshes(&port.meshes));
+                assigned.plain_row([
+                    hostname.as_str(),
+                    &address,
+                    &number,
+                    &port.provider,
+                    &meshes,
+                ]);
+            }
         }
     }
     match assigned.is_empty() {

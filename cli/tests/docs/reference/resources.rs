@@ -26,7 +26,10 @@ const OPAQUE_KINDS: &str = "\
 ## Stored kinds
 
 Torii stores these kinds and syncs them with Kuma control planes, but they have no effect on Torii's proxies. Their fields are
-under `spec`, and Torii validates only the structure. The [targetRef specification](../kuma-spec/targetref.md) describes them.";
+under `spec`, and Torii validates only the structure. The [targetRef specification](../kuma-spec/targetref.md) describes them.
+
+KubernetesService is the exception. `torii-kube` writes it, it stays in its zone, and sidecars
+[route its addresses](../concepts/kubernetes-addresses.md) through the mesh.";
 
 const FIELDS: &str = "\
 ## Fields

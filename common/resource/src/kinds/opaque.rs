@@ -32,7 +32,7 @@ pub(crate) enum FieldType {
     Targets,
 }
 
-const fn optional(name: &'static str, field_type: FieldType) -> Field {
+pub(super) const fn optional(name: &'static str, field_type: FieldType) -> Field {
     Field {
         name,
         field_type,
@@ -40,7 +40,7 @@ const fn optional(name: &'static str, field_type: FieldType) -> Field {
     }
 }
 
-const fn required(name: &'static str, field_type: FieldType) -> Field {
+pub(super) const fn required(name: &'static str, field_type: FieldType) -> Field {
     Field {
         name,
         field_type,

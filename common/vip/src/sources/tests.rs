@@ -78,7 +78,10 @@ fn table_lists_all_hostname_kinds_with_ports() {
         table_lines(&sources, "default"),
         [
             "default.mesh:8080 MeshGateway other/xgw",
-            "internal.xgw.other.mesh:8081 MeshGateway other/xgw",
+            &format!(
+                "internal.xgw.other.mesh:8081 MeshGateway other/xgw = internal.{}.other.mesh",
+                torii_resource::name::hashed("other", "xgw", &[])
+            ),
             "pay.example.com:80 ExternalService pay",
             "pay.example.com:443 ExternalService pay",
             "payments.mesh:80 ExternalService pay",
@@ -292,4 +295,60 @@ fn localhost_is_never_mesh_hostname() {
         losers,
         ["VirtualOutbound by-version", "MeshGateway other/xgw"]
     );
+}
+
+/// Returns the sources of ExternalServices, given their names and addresses from oldest to newest.
+fn external_sources(services: &[(&str, &str)]) -> HostnameSources {
+    let all = services.iter().zip(1..).flat_map(|((name, address), age)| {
+        let mut all = resources(&format!(
+            "{{type: ExternalService, name: {name}, tags: {{kuma.io/service: {name}}}, networking: {{address: '{address}'}}}}"
+        ));
+        all[0].created.revision = torii_resource::Revision(age);
+        all
+    });
+    HostnameSources::from_resources(&all.collect::<Vec<_>>())
+}
+
+#[test]
+fn port_80_of_external_host_stays_with_oldest_service() {
+    let owner = |second: &str| {
+        let sources = external_sources(&[("partner", "api.example:8000"), ("admin", second)]);
+        let table = sources.hostname_table("default");
+        assert_eq!(table.conflicts(), [], "{second}");
+        table.names()["api.example"].ports[&80].provider.to_string()
+    };
+    assert_eq!(owner("api.example:8001"), "ExternalService partner");
+    assert_eq!(owner("api.example:443"), "ExternalService partner");
+    assert_eq!(owner("api.example:80"), "ExternalService admin");
+}
+
+#[test]
+fn newer_external_service_loses_declared_address_with_conflict() {
+    for address in ["api.example:8000", "10.9.0.80:8000"] {
+        let sources = external_sources(&[("partner", address), ("admin", address)]);
+        let table = sources.hostname_table("default");
+        let [conflict] = table.conflicts() else {
+            panic!("{table:?}");
+        };
+        assert_eq!(conflict.provider.to_string(), "ExternalService admin");
+        assert_eq!(conflict.port, 8000);
+    }
+}
+
+#[test]
+fn generated_gateway_hostname_works_with_and_without_hash() {
+    let hashed = torii_resource::name::hashed("shop", "gw", &[]);
+    let expected = ["gw", &hashed].map(|name| format!("internal.{name}.shop.mesh"));
+    // As stored under a Torii and under a Kuma global control plane.
+    for name in ["gw", &hashed] {
+        let sources = parse_sources(&format!(
+            "{{type: MeshGateway, mesh: shop, name: {name}, labels: {{kuma.io/display-name: gw}}, \
+             selectors: [{{match: {{kuma.io/service: gw}}}}], conf: {{listeners: [{{port: 80, protocol: HTTP, crossMesh: true}}]}}}}"
+        ));
+        let table = sources.hostname_table("default");
+        let (primary, resolved) = table.names().first_key_value().unwrap();
+        let names = [primary].into_iter().chain(&resolved.aliases);
+        let names: BTreeSet<_> = names.map(ToString::to_string).collect();
+        assert_eq!(names, expected.clone().into());
+    }
 }

@@ -211,7 +211,7 @@ impl Session {
             .collect::<Vec<_>>()
         {
             endpoints.subscription.invalidate(&resource.name);
-            endpoints.pending = None;
+            endpoints.recheck([resource.shared_name()]);
         }
     }
 
@@ -298,7 +298,7 @@ impl Session {
     pub(super) fn has_scopes(&self) -> bool {
         let listeners = self.types[TypeUrl::Listener as usize].acked.values();
         let mut listeners = listeners.filter_map(|entry| entry.resource.as_ref());
-        listeners.any(|listener| listener.scoped)
+        self.may_have_scopes && listeners.any(|listener| listener.scoped)
     }
 
     /// Returns whether Envoy would start a new listener without all of its route configurations.

@@ -65,6 +65,9 @@ impl Session {
     pub(super) fn report_progress(&mut self, out: &mut Vec<SessionAction>) {
         let rejections = self.rejections();
         let complete = self.is_fully_sent();
+        if complete {
+            self.changed_listeners.clear();
+        }
         if complete && let Some(desired) = &self.desired {
             self.tracker
                 .on_sent(desired.revision, self.last_nonce, rejections.is_empty());
@@ -144,10 +147,18 @@ impl Session {
     /// Returns whether all dependencies of the listeners were sent. Envoy requests them only after
     /// accepting a listener, and serves the previous listener until they arrive.
     pub(super) fn listener_dependencies_sent(&self, snapshot: &XdsSnapshot) -> bool {
+        let dependencies = [TypeUrl::Route, TypeUrl::ExtensionConfig, TypeUrl::Secret];
+        let is_all_sent = |type_url| self.types[type_url as usize].is_all_sent();
+        if !self.may_have_scopes && dependencies.into_iter().all(is_all_sent) {
+            return true;
+        }
         let state = &self.types[TypeUrl::Listener as usize];
         let mut scoped = false;
-        let direct_sent = snapshot
-            .of_type(TypeUrl::Listener)
+        // A missing dependency almost always belongs to a changed listener, so check those first.
+        let changed = self.changed_listeners.iter();
+        let direct_sent = changed
+            .filter_map(|name| snapshot.get(TypeUrl::Listener, name))
+            .chain(snapshot.of_type(TypeUrl::Listener))
             .filter(|listener| !state.is_quarantined(&listener.name, Some(listener)))
             .inspect(|listener| scoped |= listener.scoped)
             .all(|listener| {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use torii_kds::subscription::{Diff, SubscriptionState};
+use torii_kds::subscription::{Diff, SubscriptionState, WILDCARD};
 use torii_render::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
 use torii_resource::Revision;
 
@@ -75,6 +75,12 @@ pub(super) struct TypeState {
     pub(super) uncertain: BTreeMap<Arc<str>, Vec<Option<Arc<XdsResource>>>>,
     /// Changes that remain to be sent. `None` if they must be recomputed.
     pub(super) pending: Option<Diff>,
+    /// The names to check when `pending` is recomputed, or `None` to check all.
+    pub(super) stale: Option<BTreeSet<Arc<str>>>,
+    /// Desired resources that Envoy is not subscribed to. Valid while `pending` is.
+    pub(super) unsubscribed: BTreeSet<Arc<str>>,
+    /// Whether `acked` may have versions with unknown content.
+    has_unknown_versions: bool,
     /// Bytes of names received since the last full count.
     uncounted_bytes: usize,
 }
@@ -82,6 +88,15 @@ pub(super) struct TypeState {
 impl TypeState {
     /// Applies the subscription changes of a request.
     pub(super) fn subscribe(&mut self, request: &SessionRequest) {
+        let names = request.subscribe.iter().chain(&request.unsubscribe);
+        let has_initial_versions = !request.initial_versions.is_empty();
+        let is_wildcard = names.clone().any(|name| name == WILDCARD);
+        if !self.subscription.has_requested() || has_initial_versions || is_wildcard {
+            self.recheck_all();
+        } else {
+            self.recheck(names.map(|name| Arc::from(name.as_str())));
+        }
+        self.has_unknown_versions |= has_initial_versions;
         self.subscription.on_request(
             &request.subscribe,
             &request.unsubscribe,
@@ -99,7 +114,6 @@ impl TypeState {
                 self.on_unsubscribe(request.type_url, name);
             }
         }
-        self.pending = None;
     }
 
     /// Returns whether the stored names exceed the per-stream limit after this request.
@@ -156,9 +170,14 @@ impl TypeState {
         }
     }
 
-    /// Updates the state for a new desired snapshot.
-    pub(super) fn on_desired(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
-        self.pending = None;
+    /// Updates the state for a new desired snapshot, in which the resources `changed` differ.
+    pub(super) fn on_desired(
+        &mut self,
+        type_url: TypeUrl,
+        snapshot: &XdsSnapshot,
+        changed: Vec<Arc<str>>,
+    ) {
+        self.recheck(changed);
         self.prune_rejections(type_url, snapshot);
         self.resolve_initial_versions(type_url, snapshot);
     }
@@ -181,8 +200,8 @@ impl TypeState {
     pub(super) fn retry_rejected(&mut self) {
         for (name, entry) in std::mem::take(&mut self.quarantine) {
             self.isolated.insert(name.clone(), entry.version.clone());
-            self.retrying.insert(name, entry);
-            self.pending = None;
+            self.retrying.insert(name.clone(), entry);
+            self.recheck([name]);
         }
     }
 
@@ -192,7 +211,7 @@ impl TypeState {
         for name in names {
             self.subscription.invalidate(&name);
         }
-        self.pending = None;
+        self.recheck_all();
     }
 
     /// Returns the version of `resource` that Envoy should end up with: its own, or that of the
@@ -212,6 +231,9 @@ impl TypeState {
 
     /// Looks up the content of the initial versions that Envoy reported.
     pub(super) fn resolve_initial_versions(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
+        if !std::mem::take(&mut self.has_unknown_versions) {
+            return;
+        }
         for (name, entry) in self
             .acked
             .iter_mut()
@@ -221,26 +243,8 @@ impl TypeState {
                 .get(type_url, name)
                 .filter(|resource| resource.version.as_str() == entry.version.as_ref())
                 .cloned();
+            self.has_unknown_versions |= entry.resource.is_none();
         }
-    }
-
-    /// Recomputes the pending changes if needed. Quarantined versions are excluded.
-    pub(super) fn refresh_pending(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
-        if self.pending.is_some() {
-            return;
-        }
-        let mut diff = if self.subscription.has_requested() {
-            self.subscription.diff(
-                snapshot
-                    .of_type(type_url)
-                    .map(|resource| (resource.name.as_str(), resource.version.as_str())),
-            )
-        } else {
-            Diff::default()
-        };
-        diff.upserts
-            .retain(|name| !self.is_quarantined(name, snapshot.get(type_url, name)));
-        self.pending = Some(diff);
     }
 
     /// Records that Envoy rejected a version.
@@ -411,7 +415,7 @@ impl TypeState {
         for name in &response.removals {
             self.roll_back_name(name);
         }
-        self.pending = None;
+        self.recheck_all();
     }
 
     fn roll_back_name(&mut self, name: &str) {

@@ -1,5 +1,6 @@
 //! Collects the inputs for explaining an outbound request.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_api_types::explain::{CrossMeshTrace, OutboundQuery};
@@ -24,6 +25,8 @@ pub struct OutboundContext {
     pub view: SidecarView,
     /// Why the sidecar cannot resolve the hostname, if a resource requests that hostname.
     pub unresolved: Option<UnresolvedReason>,
+    /// The address of the hostname if it is that of a Kubernetes Service or pod.
+    pub kubernetes_address: Option<IpAddr>,
     /// The MeshGateways of the meshes that the sidecar's outbounds refer to.
     gateways: Vec<Arc<Gateway>>,
 }
@@ -49,6 +52,7 @@ impl OutboundContext {
         Ok(Self {
             gateways: gateways.cloned().collect(),
             unresolved: index.unresolved_reason(&id, &hostname(query)),
+            kubernetes_address: index.kubernetes_address(&view.proxy, &hostname(query)),
             view,
         })
     }

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher::Event;
 use kube::{Resource, ResourceExt as _};
+use serde_json::Value;
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use super::dataplane::{PodRole, convert_pod};
 use super::observed::{SlimPod, SlimService, StringMap};
+use super::other_pods::OtherPods;
+use super::service_addresses::convert_service;
 use super::service_upstream;
 use crate::cluster::{
     Guarded, GuardedEvent, NamespaceCache, NamespacedName, ObjectCache, ObjectChange,
@@ -31,6 +34,7 @@ pub(super) struct PodCache {
     /// Namespace of the control plane.
     system_namespace: String,
     pods: ObjectCache<SlimPod>,
+    other_pods: OtherPods,
     services: ObjectCache<SlimService>,
     namespaces: NamespaceCache,
 }
@@ -61,6 +65,7 @@ impl PodCache {
         Self {
             system_namespace: system_namespace.to_owned(),
             pods: ObjectCache::default(),
+            other_pods: OtherPods::default(),
             services: ObjectCache::default(),
             namespaces,
         }
@@ -87,6 +92,11 @@ impl PodCache {
         let mut affected = AffectedObjects::default();
         match event {
             CacheEvent::Pod(event) => {
+                for (namespace, labels) in self.other_pods.apply(&event) {
+                    affected
+                        .services
+                        .extend(self.services_of(&namespace, &labels));
+                }
                 let has_no_proxy =
                     |pod: &Guarded<SlimPod>| pod.0.as_ref().is_ok_and(|pod| !pod.may_have_proxy());
                 let event = match *event {
@@ -95,7 +105,12 @@ impl PodCache {
                     other => other,
                 };
                 for change in apply_event(&mut self.pods, event) {
-                    affected.pods.extend(change.versions().map(namespaced_name));
+                    for pod in change.versions() {
+                        affected.pods.insert(namespaced_name(pod));
+                        affected
+                            .services
+                            .extend(self.services_of(pod.namespace_name(), pod.labels()));
+                    }
                     let is_active = change.after.is_some_and(|pod| !pod.has_terminated());
                     let before = change
                         .before
@@ -135,6 +150,36 @@ impl PodCache {
         pods.iter().map(|pod| namespaced_name(&**pod)).collect()
     }
 
+    pub(super) fn service_ids(&self) -> BTreeSet<NamespacedName> {
+        let services = self.services.store().state();
+        services
+            .iter()
+            .map(|service| namespaced_name(&**service))
+            .collect()
+    }
+
+    pub(super) fn service(&self, namespace: &str, name: &str) -> Option<Arc<SlimService>> {
+        (self.services.store()).get(&ObjectRef::new(name).within(namespace))
+    }
+
+    /// Returns the Services that select a pod with these labels.
+    fn services_of(&self, namespace: &str, labels: &StringMap) -> Vec<NamespacedName> {
+        let services = self.services.in_namespace(namespace);
+        let services = services.filter(|service| service.selects(labels));
+        services.map(namespaced_name).collect()
+    }
+
+    /// Returns the KubernetesService object of a Service, or `None` if it needs none.
+    pub(super) fn service_addresses(&self, (namespace, name): &NamespacedName) -> Option<Value> {
+        let service = self.service(namespace, name)?;
+        let pods = self.pods.in_namespace(namespace);
+        let pods = pods.filter(|pod| !pod.is_not_running() && service.selects(pod.labels()));
+        let pods = pods.map(|pod| pod.has_inbounds().then(|| self.mesh(pod)));
+        let others = self.other_pods.in_namespace(namespace);
+        let others = others.filter(|labels| service.selects(labels));
+        convert_service(&service, pods.chain(others.map(|_| None)))
+    }
+
     pub(super) fn pod(&self, (namespace, name): &NamespacedName) -> Option<Arc<SlimPod>> {
         self.pods
             .store()
@@ -158,7 +203,7 @@ impl PodCache {
 
     /// Returns the `service-upstream` annotations that a Service is missing.
     pub(super) fn missing_annotations(&self, (namespace, name): &NamespacedName) -> StringMap {
-        let service = (self.services.store()).get(&ObjectRef::new(name).within(namespace));
+        let service = self.service(namespace, name);
         let namespace = self.namespaces.get(namespace);
         let missing = service
             .map(|service| service_upstream::missing_annotations(&service, namespace.as_deref()));

@@ -1,4 +1,4 @@
-//! Controller loop that syncs pods to Dataplanes in the zone.
+//! Controller loop that syncs pods to Dataplanes, and Services to KubernetesServices, in the zone.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use kube::{Api, Client, Resource as _};
 use serde_json::Value;
 use tokio::time::Instant;
 use torii_api_types::watch::WatchEvent;
-use torii_resource::kinds::{Dataplane, Mesh};
+use torii_resource::kinds::{Dataplane, KubernetesService, Mesh};
 use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::Readiness;
 
@@ -27,7 +27,7 @@ use crate::cluster::{
 };
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
 use crate::events::EventRecorder;
-use crate::resource_sync::{ClusterOrigin, SyncState};
+use crate::resource_sync::{ApplyResult, ClusterOrigin, SyncState};
 use crate::telemetry;
 
 /// Name of this controller in logs and metrics.
@@ -80,7 +80,11 @@ pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
     let sink = queue.sink(ControllerEvent::Keys);
     queue.spawn(context.zone.clone().watch_keys(sink));
     // Watch Meshes too, so that pods waiting for their mesh are retried.
-    const KINDS: &[&str] = &[Dataplane::DESCRIPTOR.name, Mesh::DESCRIPTOR.name];
+    const KINDS: &[&str] = &[
+        Dataplane::DESCRIPTOR.name,
+        KubernetesService::DESCRIPTOR.name,
+        Mesh::DESCRIPTOR.name,
+    ];
     let sink = queue.sink(ControllerEvent::ControlPlane);
     queue.spawn(context.zone.clone().watch(KINDS, sink));
     run(context, queue)
@@ -178,20 +182,28 @@ impl PodController {
         for (key, kind) in orphaned {
             self.sync.schedule_delete(kind, key);
         }
-        for id in services {
-            if !self.cache.missing_annotations(&id).is_empty() {
-                queue.schedule_write(id);
+        for id in &services {
+            if !self.cache.missing_annotations(id).is_empty() {
+                queue.schedule_write(id.clone());
             }
         }
         self.tokens.enqueue(pods.iter().cloned());
         if !self.cache.has_synced() {
             return;
         }
-        let pods = if self.synced {
-            pods
+        let (pods, services) = if self.synced {
+            (pods, services)
         } else {
-            self.cache.pod_ids()
+            (self.cache.pod_ids(), self.cache.service_ids())
         };
+        let kind = &KubernetesService::DESCRIPTOR;
+        for id in services {
+            match self.cache.service_addresses(&id) {
+                Some(object) => self.sync.upsert(kind, object),
+                None => self.sync.remove(&(kind.name, id.0, id.1)),
+            }
+        }
+        self.sync.mark_listed(kind);
         let kind = &Dataplane::DESCRIPTOR;
         for id in pods {
             match self.evaluate(&id) {
@@ -261,6 +273,10 @@ impl PodController {
         self.sync.delete_pending(&context.zone).await;
         self.sync.write_due(&context.zone).await;
         for outcome in self.sync.take_results() {
+            if outcome.kind == KubernetesService::DESCRIPTOR.name {
+                self.report_service(&outcome);
+                continue;
+            }
             let id = (outcome.namespace, outcome.name);
             let Some(pod) = self.cache.pod(&id) else {
                 continue;
@@ -274,6 +290,15 @@ impl PodController {
             }
         }
         !self.sync.take_write_failure() && issued
+    }
+
+    /// Records an Event for a Service whose addresses the zone rejected.
+    fn report_service(&self, outcome: &ApplyResult) {
+        let service = self.cache.service(&outcome.namespace, &outcome.name);
+        if let Some((service, reason)) = service.zip(outcome.rejection.as_ref()) {
+            let object = service.object_ref(&());
+            (self.events).record(&object, true, "FailedToRouteService", reason);
+        }
     }
 
     /// Schedules the deletion of self-registered gateways, zone ingresses and zone egresses whose

@@ -36,6 +36,14 @@ impl SlimPod {
             || self.zone_proxy_kind().is_some()
     }
 
+    /// Returns `true` if the pod receives its traffic through a sidecar. A gateway does not.
+    pub(super) fn has_inbounds(&self) -> bool {
+        let annotations = self.annotations();
+        let gateway = annotations.get(GATEWAY).map(String::as_str);
+        parse_bool("kuma.io/sidecar-injected", annotations) == Ok(Some(true))
+            && matches!(gateway, None | Some("disabled" | "false"))
+    }
+
     /// Returns the kind if the pod is a zone ingress or egress. The chart marks these with the same
     /// annotations as Kuma's chart.
     pub(super) fn zone_proxy_kind(&self) -> Option<&'static Descriptor> {

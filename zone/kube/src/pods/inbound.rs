@@ -1,10 +1,13 @@
 //! Derives a pod's Dataplane inbounds from the Services that select it (kubernetes §2.4).
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
-use torii_resource::kinds::Dataplane;
+use torii_resource::kinds::{Dataplane, PodInboundRole};
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
+use torii_transparent_proxy::parse_port_ranges;
 
 use super::observed::{SIDECAR, SlimContainer, SlimPod, SlimService, SlimServicePort, is_tcp};
 use super::workload::workload_name;
@@ -19,6 +22,8 @@ const TCP: &str = "tcp";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PodInbound {
     port: u32,
+    /// Set if the inbound is not at the Dataplane's address.
+    address: Option<String>,
     pub(super) tags: Tags,
     /// `None` if readiness is not known yet.
     ready: Option<bool>,
@@ -28,10 +33,19 @@ impl PodInbound {
     /// Returns the inbound in Dataplane format.
     pub(super) fn to_document(&self) -> Value {
         let mut document = json!({ "port": self.port, "tags": self.tags });
+        if let Some(address) = &self.address {
+            document["address"] = address.as_str().into();
+        }
         if let Some(ready) = self.ready {
             document["health"] = json!({ "ready": ready });
         }
         document
+    }
+
+    fn with_role(mut self, role: PodInboundRole) -> Self {
+        let tag = role.tag_value().map(str::to_owned);
+        (self.tags).extend(tag.map(|value| (PodInboundRole::TAG.to_owned(), value)));
+        self
     }
 }
 
@@ -44,52 +58,136 @@ pub(super) fn build_inbounds<'a>(
     pod: &SlimPod,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<(Vec<PodInbound>, Option<String>), String> {
-    let (mut inbounds, mut matching, mut protocol_warning) = (Vec::new(), Vec::new(), None);
+    let (mut inbounds, mut matching, mut warning) = (Vec::new(), Vec::new(), None);
+    let mut targeted = BTreeSet::new();
     for service in services {
-        if service.is_external_name()
-            || !service.selects(pod.labels())
-            || service
-                .is_ignored()
-                .map_err(|reason| format!("Service {}: {reason}", service.name_any()))?
-        {
+        if service.is_external_name() || !service.selects(pod.labels()) {
+            continue;
+        }
+        let ports = service.spec.ports.iter();
+        let ports = ports.filter(|port| is_tcp(&port.protocol));
+        let ports = ports.filter_map(|port| Some((port, target_port(pod, port)?)));
+        targeted.extend(ports.clone().map(|(_, (number, _))| number));
+        let is_ignored = service.is_ignored();
+        if is_ignored.map_err(|reason| format!("Service {}: {reason}", service.name_any()))? {
             continue;
         }
         matching.push(service.name_any());
-        let ports = service.spec.ports.iter();
-        for port in ports.filter(|port| is_tcp(&port.protocol)) {
-            if let Some((number, container)) = target_port(pod, port) {
-                let protocol = resolve_protocol(service, port).unwrap_or_else(|reason| {
-                    protocol_warning.get_or_insert(reason);
-                    TCP.to_owned()
-                });
-                inbounds.push(PodInbound {
-                    port: number,
-                    tags: inbound_tags(pod, service, (port.port, protocol)),
-                    ready: readiness(pod, container),
-                });
+        warning = warning.or_else(|| kube_proxy_warning(service));
+        for (port, (number, container)) in ports {
+            let protocol = resolve_protocol(service, port).unwrap_or_else(|reason| {
+                warning.get_or_insert(reason);
+                TCP.to_owned()
+            });
+            // Such a Service sends to the application whatever its state, so only the sidecar counts.
+            let ignores_readiness = service.spec.publish_not_ready_addresses;
+            let inbound = PodInbound {
+                port: number,
+                address: None,
+                tags: inbound_tags(pod, service, (port.port, protocol)),
+                ready: match ignores_readiness && !pod.is_terminating() && !pod.is_marked_unready()
+                {
+                    true => pod.is_ready(SIDECAR),
+                    false => readiness(pod, container),
+                },
+            };
+            if is_excluded(pod, number) {
+                inbounds.push(inbound.with_role(PodInboundRole::Excluded));
+                continue;
             }
+            let second_ip = pod.second_ip().filter(|ip| service.has_family_of(ip));
+            let second = second_ip.map(|ip| PodInbound {
+                address: Some(ip.to_owned()),
+                ..inbound.clone().with_role(PodInboundRole::SecondAddress)
+            });
+            inbounds.extend([inbound].into_iter().chain(second));
         }
     }
-    if !inbounds.is_empty() {
-        return Ok((inbounds, protocol_warning));
+    if inbounds.is_empty() {
+        inbounds.push(serviceless_inbound(pod));
+        warning = (!matching.is_empty()).then(|| {
+            format!(
+                "no Service that selects this pod ({}) targets one of its TCP ports: targetPort must be a number or the name of a container port",
+                matching.join(", ")
+            )
+        });
     }
-    let port_warning = (!matching.is_empty()).then(|| {
-        format!(
-            "no Service that selects this pod ({}) targets one of its TCP ports: targetPort must be a number or the name of a container port",
-            matching.join(", ")
-        )
-    });
+    inbounds.extend(container_ports(pod, &inbounds[0], targeted));
+    Ok((inbounds, warning))
+}
+
+/// Returns the inbound that gives a pod without a Service its identity.
+fn serviceless_inbound(pod: &SlimPod) -> PodInbound {
     let mut tags = pod_tags(pod);
     let service = format!("{}_{}_svc", workload_name(pod), pod.namespace_name());
     tags.insert(SERVICE.to_owned(), service);
     tags.insert(PROTOCOL.to_owned(), TCP.to_owned());
     tags.insert(INSTANCE.to_owned(), pod.name_any());
-    let serviceless = PodInbound {
+    PodInbound {
         port: Dataplane::SERVICELESS_PORT,
+        address: None,
         tags,
         ready: readiness(pod, None),
+    }
+}
+
+/// Returns an inbound for each declared TCP port of the application that is not in `targeted`, so
+/// that other sidecars can reach it at the pod's address. It has the tags of the pod's `first` inbound.
+fn container_ports(
+    pod: &SlimPod,
+    first: &PodInbound,
+    mut targeted: BTreeSet<u32>,
+) -> Vec<PodInbound> {
+    let mut inbounds = Vec::new();
+    for container in pod
+        .long_running_containers()
+        .filter(|container| container.name != SIDECAR)
+    {
+        let ports = container.ports.iter().filter(|port| is_tcp(&port.protocol));
+        for port in ports.map(|port| port.container_port) {
+            if port == Dataplane::SERVICELESS_PORT
+                || is_excluded(pod, port)
+                || !targeted.insert(port)
+            {
+                continue;
+            }
+            let mut inbound = PodInbound {
+                port,
+                ready: readiness(pod, Some(container)),
+                ..first.clone()
+            };
+            inbound.tags.insert(PROTOCOL.to_owned(), TCP.to_owned());
+            inbounds.push(inbound.with_role(PodInboundRole::ContainerPort));
+        }
+    }
+    inbounds
+}
+
+/// Returns whether connections to `port` bypass the pod's sidecar.
+fn is_excluded(pod: &SlimPod, port: u32) -> bool {
+    let list = pod
+        .annotations()
+        .get("traffic.kuma.io/exclude-inbound-ports");
+    let list: Option<String> = list.map(|list| list.split_whitespace().collect());
+    let ranges = list.and_then(|list| parse_port_ranges(&list).ok());
+    let mut ranges = ranges.into_iter().flatten();
+    ranges.any(|range| u16::try_from(port).is_ok_and(|port| range.contains(port)))
+}
+
+/// Returns a warning if the Service relies on how kube-proxy chooses an endpoint.
+fn kube_proxy_warning(service: &SlimService) -> Option<String> {
+    let (field, alternative) = if service.spec.session_affinity == "ClientIP" {
+        ("sessionAffinity", "Remove it")
+    } else if service.spec.internal_traffic_policy == "Local" {
+        ("internalTrafficPolicy", "Set it to Cluster")
+    } else {
+        return None;
     };
-    Ok((vec![serviceless], port_warning))
+    Some(format!(
+        "Service {}: spec.{field} has no effect on clients with a sidecar, which choose among all ready pods. \
+{alternative}, or annotate the Service with kuma.io/ignore to keep it out of the mesh",
+        service.name_any()
+    ))
 }
 
 /// Returns the pod port that a Service port targets, and the container that declares it, if any.
@@ -132,6 +230,7 @@ fn pod_tags(pod: &SlimPod) -> Tags {
     let labels = pod.labels().iter();
     let mut tags: Tags = labels
         .filter(|(key, value)| !value.is_empty() && !key.contains("kuma.io/"))
+        .filter(|(key, _)| *key != PodInboundRole::TAG)
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect();
     tags.insert(NAMESPACE.to_owned(), pod.namespace_name().to_owned());
@@ -142,12 +241,9 @@ fn inbound_tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, 
     let name = &service.name_any();
     let mut tags = pod_tags(pod);
     let service_tags = [
-        ("k8s.kuma.io/service-name", name.clone()),
+        (PodInboundRole::SERVICE_NAME_TAG, name.clone()),
         ("k8s.kuma.io/service-port", number.to_string()),
-        (
-            SERVICE,
-            format!("{name}_{}_svc_{number}", pod.namespace_name()),
-        ),
+        (SERVICE, service.service_tag(number)),
         (PROTOCOL, protocol),
     ];
     tags.extend(service_tags.map(|(key, value)| (key.to_owned(), value)));

@@ -100,9 +100,32 @@ pub(super) struct SlimService {
     #[serde(deserialize_with = "slim_metadata")]
     pub(super) metadata: ObjectMeta,
     pub(super) spec: SlimServiceSpec,
+    pub(super) status: SlimServiceStatus,
 }
 
-/// Selector and ports of a Service.
+/// Status of a Service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct SlimServiceStatus {
+    pub(super) load_balancer: SlimLoadBalancer,
+}
+
+/// Status of a Service's load balancer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(super) struct SlimLoadBalancer {
+    pub(super) ingress: Vec<SlimLoadBalancerIngress>,
+}
+
+/// An address of a load balancer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct SlimLoadBalancerIngress {
+    pub(super) ip: String,
+    pub(super) ip_mode: String,
+}
+
+/// Selector, ports and addresses of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimServiceSpec {
@@ -111,6 +134,15 @@ pub(super) struct SlimServiceSpec {
     pub(super) ports: Vec<SlimServicePort>,
     #[serde(rename = "clusterIP")]
     pub(super) cluster_ip: String,
+    /// One address per IP family, including `cluster_ip`.
+    #[serde(rename = "clusterIPs")]
+    pub(super) cluster_ips: Vec<String>,
+    #[serde(rename = "externalIPs")]
+    pub(super) external_ips: Vec<String>,
+    pub(super) ip_families: Vec<String>,
+    pub(super) publish_not_ready_addresses: bool,
+    pub(super) session_affinity: String,
+    pub(super) internal_traffic_policy: String,
 }
 
 /// Port of a Service.
@@ -196,6 +228,12 @@ impl SlimPod {
         all.any(|ip| ip.contains(':')) || self.status.pod_ip.contains(':')
     }
 
+    /// Returns a dual-stack pod's address other than `podIP`.
+    pub(super) fn second_ip(&self) -> Option<&str> {
+        let mut all = self.status.pod_ips.iter().map(|entry| entry.ip.as_str());
+        all.find(|ip| *ip != self.status.pod_ip)
+    }
+
     /// Returns `true` if the pod has terminated, e.g. a finished Job's pod or an evicted pod.
     pub(super) fn has_terminated(&self) -> bool {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
@@ -213,6 +251,18 @@ impl SlimService {
     pub(super) fn selects(&self, labels: &StringMap) -> bool {
         let selector = &self.spec.selector;
         !selector.is_empty() && (selector.iter()).all(|(key, value)| labels.get(key) == Some(value))
+    }
+
+    /// Returns the `kuma.io/service` tag of a port (kubernetes §2.4.1).
+    pub(super) fn service_tag(&self, port: u32) -> String {
+        let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
+        format!("{}_{namespace}_svc_{port}", self.name_any())
+    }
+
+    /// Returns `true` if the Service has endpoints in the IP family of `ip`.
+    pub(super) fn has_family_of(&self, ip: &str) -> bool {
+        let family = if ip.contains(':') { "IPv6" } else { "IPv4" };
+        self.spec.ip_families.iter().any(|other| other == family)
     }
 
     /// Returns `true` for an `ExternalName` Service, which is only a DNS alias.

@@ -1,3 +1,5 @@
+mod addresses;
+
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
 use kube::runtime::watcher::Event;

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use torii_api_types::status::ResourceScope;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::format::{self, ReadOptions, Strictness};
-use torii_resource::kinds::Dataplane;
+use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use crate::crds;
@@ -79,7 +79,8 @@ impl ConvertedObject {
         annotations.retain(|key, _| key.contains("kuma.io/"));
         metadata.insert("annotations".to_owned(), json!(annotations));
         // List items of built-in kinds have no `apiVersion` or `kind`.
-        let is_custom = crds::kinds().any(|custom| custom.name == kind.name);
+        let is_custom =
+            ![Secret::DESCRIPTOR.name, GlobalSecret::DESCRIPTOR.name].contains(&kind.name);
         let mut document = if is_custom {
             json!({ "apiVersion": format!("{}/{}", crds::GROUP, crds::VERSION), "kind": kind.name })
         } else {
@@ -155,7 +156,7 @@ impl ConvertedObject {
 
 #[cfg(test)]
 mod tests {
-    use torii_resource::kinds::{MeshGateway, Secret, ZoneIngress};
+    use torii_resource::kinds::{MeshGateway, ZoneIngress};
 
     use super::*;
 

@@ -34,6 +34,7 @@ pub(crate) type ObjectId = (&'static str, String, String);
 /// Result of writing an object to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApplyResult {
+    pub(crate) kind: &'static str,
     pub(crate) namespace: String,
     pub(crate) name: String,
     /// Whether the write created the resource.
@@ -421,6 +422,7 @@ impl SyncState {
             Some(ApplyResult {
                 is_new: entry.is_new,
                 rejection: entry.rejection.as_ref().map(ProblemDetails::summary),
+                kind: id.0,
                 namespace: id.1,
                 name: id.2,
             })

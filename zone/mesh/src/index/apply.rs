@@ -1,5 +1,6 @@
 //! Applies one resource change to the index and records the affected proxies.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use torii_resource::{Kind, Resource, ResourceKey, kinds};
@@ -26,6 +27,10 @@ impl Index {
             return;
         }
         let kind = key.kind.as_str();
+        if kind == kinds::KubernetesService::DESCRIPTOR.name {
+            let result = self.put_kubernetes_service(key, resource);
+            return self.record_decode_result(key, result, affected);
+        }
         let result = if kind == kinds::ZoneEgress::DESCRIPTOR.name {
             Some(self.put_egress(key, resource, affected))
         } else if kind == kinds::ZoneIngress::DESCRIPTOR.name {
@@ -33,12 +38,22 @@ impl Index {
         } else {
             self.apply_to_mesh(key, resource, affected)
         };
+        if let Some(result) = result {
+            self.record_decode_result(key, result, affected);
+        }
+    }
+
+    fn record_decode_result(
+        &mut self,
+        key: &ResourceKey,
+        result: Result<(), impl Display>,
+        affected: &mut AffectedProxies,
+    ) {
         match result {
-            None => {}
-            Some(Ok(())) => {
+            Ok(()) => {
                 affected.problems_changed |= self.decode_errors.remove(key).is_some();
             }
-            Some(Err(error)) => {
+            Err(error) => {
                 let reason = format!(
                     "failed to decode the resource, so it is ignored: {error}. Apply it again"
                 );
@@ -46,6 +61,20 @@ impl Index {
                 affected.problems_changed |= before.as_ref() != self.decode_errors.get(key);
             }
         }
+    }
+
+    fn put_kubernetes_service(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+    ) -> Result<(), serde_json::Error> {
+        let decoded = resource.map(|resource| kinds::KubernetesService::decode(&resource.spec));
+        let (new, result) = split_result(decoded);
+        let services = self.context.kubernetes_services.put(&key.name, new);
+        for mesh in self.meshes.values_mut() {
+            mesh.invalidate_addresses(&services);
+        }
+        result
     }
 
     fn apply_to_mesh(
@@ -59,10 +88,11 @@ impl Index {
         if name.is_empty() || resource.is_none() && !self.meshes.contains_key(name) {
             return Some(Ok(()));
         }
-        let mesh = self
-            .meshes
-            .entry(name.clone())
-            .or_insert_with(|| MeshIndex::new(name));
+        let mesh = self.meshes.entry(name.clone()).or_insert_with(|| {
+            let mut mesh = MeshIndex::new(name);
+            mesh.invalidate_addresses(self.context.kubernetes_services.services());
+            mesh
+        });
         let (cross_mesh_version, had_proxies) = (mesh.cross_mesh_version(), mesh.has_proxies());
         let last_known_good = resource
             .zip(self.last_known_good.get(key))

@@ -145,7 +145,8 @@ impl MeshIndex {
         for gateway in tables.gateways.iter() {
             let listeners = gateway.listeners.iter().map(|listener| &**listener);
             let tags = (&gateway.tags, gateway.selectors.first());
-            sources.add_gateway(&tables.mesh, &gateway.key.name, tags, listeners);
+            let names = (&*gateway.key.name, &gateway.generated_names);
+            sources.add_gateway(&tables.mesh, names, tags, listeners);
         }
         let mut virtual_outbounds = tables.policies.of_kind::<VirtualOutbound>().peekable();
         if virtual_outbounds.peek().is_some() {

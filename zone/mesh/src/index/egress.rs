@@ -74,6 +74,7 @@ impl MeshIndex {
                 outbound: Some(OutboundView {
                     upstreams,
                     hostnames: OrdMap::new(),
+                    addresses: OrdMap::new(),
                     cross_mesh: BTreeMap::new(),
                     // Client policies were already applied by the client's own proxy.
                     policies: PolicySet::default(),

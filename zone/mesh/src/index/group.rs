@@ -189,18 +189,14 @@ impl GatewayGroup {
                 let remotes = remotes.map(|remote| (&*remote.address, remote.port));
                 tables.externals.addresses(service).chain(remotes)
             })
-            .filter_map(|(host, port)| {
-                let host = context.hosts.get(host).map_or(host, |address| address);
-                Some((parse_ip(host)?, port))
+            .flat_map(|(host, port)| {
+                let addresses = context.hosts.resolve(host).into_iter();
+                addresses.filter_map(move |address| Some((parse_ip(&address)?, port)))
             })
             .collect();
         let is_upstream = |ip: IpAddr, port: u32| {
-            let ip_text = ip.to_string();
-            let names = context
-                .hosts
-                .iter()
-                .filter(|(_, host_ip)| ***host_ip == *ip_text);
-            let by_hostname = names.flat_map(|(name, _)| tables.services.at_name(name));
+            let names = context.hosts.hostnames_for(ip);
+            let by_hostname = names.flat_map(|name| tables.services.at_name(name));
             let mut local = tables.services.at_ip(ip).chain(by_hostname);
             non_local.contains(&(ip, port))
                 || local.any(|(endpoint_port, service)| {

@@ -412,7 +412,7 @@ fn collect_sources(
                 let host = external.has_host_dns_entry.then_some(host);
                 sources.add_external_service(
                     mesh,
-                    &external.key.name,
+                    (&external.key.name, external.created),
                     &external.service,
                     port,
                     host,
@@ -422,7 +422,8 @@ fn collect_sources(
         for gateway in tables.gateways.iter() {
             let listeners = gateway.listeners.iter().map(|listener| &**listener);
             let tags = (&gateway.tags, gateway.selectors.first());
-            sources.add_gateway(mesh, &gateway.key.name, tags, listeners);
+            let names = (&*gateway.key.name, &gateway.generated_names);
+            sources.add_gateway(mesh, names, tags, listeners);
         }
         for policy in tables.policies.of_kind::<VirtualOutbound>() {
             sources.add_virtual_outbound(policy);

@@ -1,6 +1,6 @@
 //! Maps the address of a service endpoint back to the resource that defines it.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use torii_resource::tags::SERVICE;
@@ -87,9 +87,12 @@ impl Index {
             tables.map_or(0, |tables| tables.externals.for_service(service).count());
         let remotes = self.context.ingress_routes.remotes.get(mesh);
         let remotes = remotes.and_then(|services| services.get(service));
-        local.map_or(0, |service| service.endpoints.len())
-            + external_count
-            + remotes.map_or(0, |remote| remote.remotes.len())
+        let local = local.into_iter().flat_map(|service| &service.endpoints);
+        let remotes = remotes.into_iter().flat_map(|remote| &remote.remotes);
+        let hosts = local.map(|endpoint| &*endpoint.address);
+        let hosts = hosts.chain(remotes.map(|remote| &*remote.address));
+        let counts = hosts.map(|host| self.context.hosts.get(host).map_or(1, |all| all.len()));
+        external_count + counts.sum::<usize>()
     }
 
     fn ready_dataplane<'a>(
@@ -102,24 +105,15 @@ impl Index {
         let services = &tables.services;
         let by_ip = services.ready_at(service, address.ip(), port);
         by_ip.or_else(|| {
-            let mut names = self.hostnames_for(address.ip());
+            let mut names = self.context.hosts.hostnames_for(address.ip());
             names.find_map(|name| services.ready_at_name(service, name, port))
         })
-    }
-
-    fn hostnames_for(&self, ip: IpAddr) -> impl Iterator<Item = &Arc<str>> {
-        let hosts = self.context.hosts.iter();
-        hosts.filter_map(move |(name, resolved)| (parse_ip(resolved) == Some(ip)).then_some(name))
     }
 
     /// Returns whether `host` and `port` match `address`. A hostname that only Envoy resolves
     /// matches any IP address.
     fn matches_address(&self, host: &str, port: u32, address: SocketAddr) -> bool {
-        let resolved = self
-            .context
-            .hosts
-            .get(host)
-            .map_or(host, |resolved| resolved);
-        port == u32::from(address.port()) && parse_ip(resolved).is_none_or(|ip| ip == address.ip())
+        let is_match = |host: &String| parse_ip(host).is_none_or(|ip| ip == address.ip());
+        port == u32::from(address.port()) && self.context.hosts.resolve(host).iter().any(is_match)
     }
 }

@@ -17,6 +17,7 @@ use torii_resource::{Kind, ResourceKey, kinds};
 
 use crate::index::AffectedProxies;
 use crate::index::ShadowedGateway;
+use crate::index::addresses::AddressTable;
 use crate::index::group::GatewayGroup;
 use crate::index::hostnames::{AllocatedHostnames, HostnameChanges};
 use crate::index::lookup::TagIndex;
@@ -49,6 +50,8 @@ pub(super) struct MeshIndex {
     groups_by_service: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     /// Sidecars by the services that they may send to.
     dependents: ServiceDependents,
+    /// The addresses, other than VIPs, that sidecars route.
+    addresses: AddressTable,
     /// Incremented whenever a cross-mesh gateway changes.
     cross_mesh_version: u64,
     /// Hostname changes that have not been taken yet.
@@ -70,6 +73,7 @@ impl MeshIndex {
             by_listener_tags: TagIndex::default(),
             groups_by_service: BTreeMap::new(),
             dependents: ServiceDependents::default(),
+            addresses: AddressTable::default(),
             cross_mesh_version: 0,
             hostname_changes: HostnameChanges::default(),
             shadowed: OnceLock::new(),
@@ -208,6 +212,17 @@ impl MeshIndex {
     ) {
         let evicted = self.tables.last_protocols.put(service, protocol);
         self.hostname_changes.add_services(&evicted);
+        self.invalidate_addresses(&evicted);
+    }
+
+    /// Marks the addresses of `services` for recomputation at the end of the batch.
+    pub(super) fn invalidate_addresses<'a>(
+        &mut self,
+        services: impl IntoIterator<Item = &'a Arc<str>>,
+    ) {
+        for service in services {
+            self.addresses.invalidate(service.clone());
+        }
     }
 
     /// Invalidates the proxies that can reach other zones, after the number of remote ingress
@@ -223,7 +238,7 @@ impl MeshIndex {
         self.dependents.uses_vips()
     }
 
-    /// Invalidates the sidecars that may use `services`, after their hostnames or VIPs changed.
+    /// Invalidates the sidecars that may use `services`, after their hostnames or addresses changed.
     pub(super) fn hostnames_changed(
         &self,
         services: &BTreeSet<Arc<str>>,
@@ -245,8 +260,14 @@ impl MeshIndex {
     }
 
     /// Finishes a batch of changes.
-    pub(super) fn finish_batch(&mut self) {
+    pub(super) fn finish_batch(
+        &mut self,
+        context: &CrossMeshContext,
+        affected: &mut AffectedProxies,
+    ) {
         self.tables.services.update_snapshot();
+        let services = self.addresses.refresh(&self.tables, context);
+        self.hostnames_changed(&services, affected);
     }
 
     /// Invalidates the proxies that use the mesh's own CA.

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use torii_resource::tags::Tags;
 use torii_vip::ActiveVipCidrs;
 
+use crate::host_addresses::HostAddresses;
+use crate::index::addresses::KubernetesServices;
 use crate::index::dataplane::Dataplanes;
 use crate::index::external::ExternalServices;
 use crate::index::gateway::Gateways;
@@ -18,7 +20,7 @@ use crate::model::{
     CaSource, Egress, GatewayProxy, LocalAddresses, MeshSettings, PolicySet, RemoteService,
     SecretData, admin_endpoint, parse_ip,
 };
-use crate::view::{HostAddresses, MissingSecretPolicy, UpstreamView};
+use crate::view::{MissingSecretPolicy, UpstreamView};
 
 /// The tables of one mesh.
 #[derive(Debug)]
@@ -186,6 +188,8 @@ pub(super) struct CrossMeshContext {
     pub(super) missing_secrets: MissingSecretPolicy,
     /// The active VIP CIDRs.
     pub(super) vip_cidrs: Arc<ActiveVipCidrs>,
+    /// The addresses of the cluster's Services.
+    pub(super) kubernetes_services: KubernetesServices,
 }
 
 impl CrossMeshContext {

@@ -1,5 +1,6 @@
 //! Decoded Dataplanes: builtin gateways, sidecars and their inbounds.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -14,9 +15,10 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{
     Gateway, Inbound as InboundSpec, Outbound, TransparentProxying,
 };
 use torii_resource::Resource;
-use torii_resource::kinds;
+use torii_resource::kinds::{self, PodInboundRole};
 use torii_resource::tags::{self, Tags};
 
+use crate::model::address::{AddressClaim, pod_claims};
 use crate::model::{Endpoint, LocalAddresses, ProxyId, parse_ip};
 use crate::protocol::Protocol;
 
@@ -145,6 +147,15 @@ impl SidecarProxy {
         }
     }
 
+    /// Returns the IP addresses of the proxy's host or pod.
+    pub fn own_ips(&self) -> BTreeSet<IpAddr> {
+        let addresses = self.spec.networking.iter().flat_map(|networking| {
+            let inbounds = networking.inbound.iter().map(|inbound| &inbound.address);
+            inbounds.chain([&networking.address])
+        });
+        addresses.filter_map(|text| text.parse().ok()).collect()
+    }
+
     /// Returns whether the proxy has an IPv6 address.
     pub(crate) fn is_ipv6(&self) -> bool {
         let networking = self.spec.networking.as_ref();
@@ -197,8 +208,10 @@ pub(crate) struct IndexedDataplane {
     pub(crate) gateway: Option<Arc<GatewayProxy>>,
     /// Set for any other proxy.
     pub(crate) sidecar: Option<PackedSidecar>,
-    /// Inbounds in document order, except those that are ignored or have no service tag.
+    /// The inbounds that are endpoints of a service, in document order.
     pub(crate) inbounds: Box<[IndexedInbound]>,
+    /// The addresses and ports of its pod.
+    pub(crate) pod_claims: Box<[AddressClaim]>,
 }
 
 impl IndexedDataplane {
@@ -232,6 +245,7 @@ impl IndexedDataplane {
             is_client: uses_vips || !networking.outbound.is_empty(),
             uses_vips,
         });
+        let pod_claims = pod_claims(&name, &networking);
         let Networking {
             address,
             advertised_address,
@@ -243,6 +257,7 @@ impl IndexedDataplane {
         });
         Ok(Self {
             inbounds: inbounds.collect(),
+            pod_claims,
             name,
             gateway,
             sidecar,
@@ -262,13 +277,13 @@ fn is_builtin(gateway: &Gateway) -> bool {
 
 impl IndexedInbound {
     /// Converts an inbound, given the Dataplane's address and advertised address. Returns `None` if
-    /// the inbound is ignored or has no service tag.
+    /// the inbound is not an endpoint of a service.
     fn from_spec(
         dataplane: &Arc<str>,
         (dataplane_address, advertised): (&String, &String),
         inbound: InboundSpec,
     ) -> Option<Self> {
-        if inbound.state() == State::Ignored {
+        if inbound.state() == State::Ignored || !PodInboundRole::is_load_balanced(&inbound.tags) {
             return None;
         }
         let service = inbound.tags.get(tags::SERVICE)?;

@@ -1,19 +1,22 @@
 //! Decoded ExternalServices, which give a service name to a destination outside the mesh.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::tags::SERVICE;
-use torii_resource::{CompactMap, Resource, ResourceKey, kinds};
+use torii_resource::{CompactMap, Resource, ResourceKey, Stamp, kinds};
 
 /// A decoded ExternalService.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IndexedExternalService {
     /// Key of the ExternalService.
     pub key: ResourceKey,
+    /// Creation revision and time.
+    pub(crate) created: Stamp,
     /// The `kuma.io/service` tag, or empty if it is missing.
     pub service: Arc<str>,
     /// Tags of the ExternalService, including `kuma.io/service`.
@@ -45,6 +48,7 @@ impl IndexedExternalService {
             .flat_map(|tls| [&tls.ca_cert, &tls.client_cert, &tls.client_key]);
         Ok(Self {
             key: resource.key.clone(),
+            created: resource.created,
             service: Arc::from(spec.tags.get(SERVICE).map_or("", String::as_str)),
             address: networking.address,
             has_host_dns_entry: !networking.disable_host_dns_entry,
@@ -58,6 +62,15 @@ impl IndexedExternalService {
     /// Attaches the last version with valid inline certificates.
     pub(crate) fn set_last_known_good(&mut self, previous: &Resource) {
         self.last_known_good = Self::decode(previous).ok().map(Arc::new);
+    }
+
+    /// Returns the IP address and port at which sidecars intercept the service's traffic. Returns
+    /// `None` for a hostname, and for an address that is never redirected.
+    pub(crate) fn intercepted_address(&self) -> Option<SocketAddr> {
+        let (host, port) = self.host_and_port().filter(|_| self.has_host_dns_entry)?;
+        let ip = host.parse::<IpAddr>().ok()?.to_canonical();
+        let is_redirected = !ip.is_loopback() && !ip.is_unspecified();
+        is_redirected.then_some(SocketAddr::new(ip, port.try_into().ok()?))
     }
 
     /// Splits the address into host and port, removing the brackets of an IPv6 host. Returns `None`

@@ -15,6 +15,8 @@ pub struct Gateway {
     pub key: ResourceKey,
     /// Creation revision and time.
     pub created: Stamp,
+    /// The hostname and alias of cross-mesh listeners that have no hostname.
+    pub(crate) generated_names: [String; 2],
     /// Selectors that match the tags of gateway proxies.
     pub selectors: Vec<Tags>,
     /// Tags common to all listeners.
@@ -37,6 +39,7 @@ impl Gateway {
         Ok(Self {
             key: resource.key.clone(),
             created: resource.created,
+            generated_names: torii_vip::generated_gateway_names(resource),
             selectors: spec
                 .selectors
                 .into_iter()

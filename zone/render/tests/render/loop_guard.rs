@@ -81,7 +81,7 @@ fn local_dataplane_addresses_are_excluded_from_gateway() {
             ("inside.example.com", "127.0.0.1"),
             ("gw.example.com", "10.0.0.1"),
         ];
-        let resolved = resolved.map(|(name, address)| (name.into(), address.into()));
+        let resolved = resolved.map(|(name, address)| (name, address.parse().unwrap()));
         let (first, second) = (
             parse_resources(GATEWAY).0,
             parse_resources(&app(address, port)).0,
@@ -89,7 +89,7 @@ fn local_dataplane_addresses_are_excluded_from_gateway() {
         let mut orders = Vec::new();
         for (earlier, later) in [(&first, &second), (&second, &first)] {
             let mut index = Index::new("");
-            index.set_host_addresses(HostAddresses::from(resolved.clone()));
+            index.set_host_addresses(HostAddresses::from_iter(resolved));
             index.apply(changes(earlier));
             index.apply(changes(later));
             let (addresses, errors) = endpoints_and_errors(&gateway(&index));
@@ -155,9 +155,9 @@ fn external_services_and_collectors_cannot_target_admin_port() {
         "trap.example.com:80",
     ] {
         let mut index = Index::new("");
-        index.set_host_addresses(HostAddresses::from([(
-            "trap.example.com".into(),
-            "127.0.0.1".into(),
+        index.set_host_addresses(HostAddresses::from_iter([(
+            "trap.example.com",
+            [127, 0, 0, 1].into(),
         )]));
         index.apply(changes(&parse_resources(&documents).0));
         index.apply(changes(&parse_resources(&external_service(address)).0));

@@ -8,6 +8,7 @@
     reason = "test helpers; clippy's test exemption covers only #[test] functions"
 )]
 
+mod addresses;
 mod client;
 mod conformance;
 mod ecds;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::SidecarProxy;
+use torii_mesh::{PodPort, SidecarProxy};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{Inbound, Outbound as Spec};
@@ -19,7 +19,7 @@ const LOOPBACK: &str = "127.0.0.1";
 #[derive(Clone, Copy, Debug)]
 pub struct ServedOutbound<'a> {
     /// Index in the Dataplane's outbounds. `None` for an outbound that is generated for a mesh
-    /// hostname.
+    /// hostname or address.
     pub index: Option<usize>,
     /// IP address that the application connects to.
     pub address: &'a str,
@@ -31,6 +31,8 @@ pub struct ServedOutbound<'a> {
     pub service: &'a str,
     /// Tags of the destination, including the service.
     pub tags: &'a Tags,
+    /// Set if `address` is that of a pod.
+    pub pod: Option<PodPort>,
 }
 
 impl<'a> ServedOutbound<'a> {
@@ -49,6 +51,7 @@ impl<'a> ServedOutbound<'a> {
             transparent: redirected && !is_loopback,
             service: spec.tags.get(SERVICE).map_or("", String::as_str),
             tags: &spec.tags,
+            pod: None,
         })
     }
 
@@ -61,6 +64,7 @@ impl<'a> ServedOutbound<'a> {
             transparent: true,
             service: tags.get(SERVICE).map_or("", String::as_str),
             tags,
+            pod: None,
         }
     }
 

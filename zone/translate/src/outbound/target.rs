@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use torii_ir::{Balancer, DiagnosticLocation, Diagnostics, OutboundRule, ResourceRef};
+use torii_mesh::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Split;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::TrafficRoute;
@@ -15,6 +16,9 @@ use crate::outbound::rule;
 use crate::policy::load_balancer;
 use crate::upstream::name;
 
+/// Distinguishes the name of a service's cluster for pod addresses. Not a valid tag, so that no
+/// subset has the same name.
+const POD_VARIANT: &str = "pod address";
 const NO_WEIGHT: &str = "at least one destination must have a weight greater than 0";
 
 /// The routing rules and destinations of an outbound.
@@ -41,6 +45,8 @@ pub struct WeightedDestination {
     pub mesh: Option<String>,
     /// Always greater than zero.
     pub weight: u32,
+    /// Set if the destination is the pod that the application addressed.
+    pub pod_protocol: Option<Protocol>,
 }
 
 impl WeightedDestination {
@@ -104,6 +110,26 @@ impl<'a> OutboundTarget<'a> {
         })
     }
 
+    /// Replaces the destinations within the outbound's own service with the pod at its address. The
+    /// application chose that pod, so a split between subsets must not choose another.
+    pub(super) fn pin_to_pod(&mut self, outbound: ServedOutbound<'_>, protocol: Protocol) {
+        let variant = Tags::from([(POD_VARIANT.to_owned(), protocol.as_str().to_owned())]);
+        let rules = self.rules.iter_mut().map(|(_, destinations)| destinations);
+        for destinations in rules.chain([&mut self.default_destinations]) {
+            let own = destinations.extract_if(.., |destination| {
+                destination.mesh.is_none() && destination.service() == outbound.service
+            });
+            let weight = own.map(|own| own.weight).reduce(u32::saturating_add);
+            destinations.extend(weight.map(|weight| WeightedDestination {
+                cluster: Arc::from(name::cluster(outbound.service, outbound.tags, &variant)),
+                destination: outbound.tags.clone(),
+                mesh: None,
+                weight,
+                pod_protocol: Some(protocol),
+            }));
+        }
+    }
+
     /// Returns all destinations, possibly with duplicates.
     pub fn destinations(&self) -> impl Iterator<Item = &WeightedDestination> {
         let rules = self.rules.iter().flat_map(|(_, destinations)| destinations);
@@ -143,6 +169,7 @@ fn weighted_destination(mut tags: Tags, weight: u32) -> WeightedDestination {
         destination: tags,
         mesh,
         weight,
+        pod_protocol: None,
     }
 }
 

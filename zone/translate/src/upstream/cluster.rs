@@ -43,7 +43,6 @@ pub fn translate(
         name,
         destination,
         info,
-        policy_source,
         ..
     } = spec;
     let (upstream, endpoints) = match info.kind {
@@ -58,13 +57,37 @@ pub fn translate(
         ),
         UpstreamKind::External => (external::upstream(view, name, destination, report)?, None),
     };
+    Some((with_policies(spec, upstream), endpoints))
+}
+
+/// Translates a cluster that connects to the pod that the application addressed. There is no choice
+/// of endpoints, so health checks and load balancing do not apply.
+pub fn translate_for_pod(
+    view: &UpstreamView,
+    spec: ClusterSpec<'_>,
+    report: &mut Diagnostics,
+) -> Option<ir::Cluster> {
+    Some(ir::Cluster {
+        health_check: None,
+        balancer: None,
+        ..with_policies(spec, mesh_upstream(view, spec, report)?)
+    })
+}
+
+fn with_policies(spec: ClusterSpec<'_>, upstream: Upstream) -> ir::Cluster {
+    let ClusterSpec {
+        destination,
+        info,
+        policy_source,
+        ..
+    } = spec;
     let protocol = if spec.http {
         info.protocol
     } else {
         Protocol::Tcp
     };
     let health_check = policy_source.select::<HealthCheck>(destination);
-    let cluster = ir::Cluster {
+    ir::Cluster {
         service: name::service(destination).unwrap_or_default().to_owned(),
         tags: destination
             .iter()
@@ -83,8 +106,7 @@ pub fn translate(
             .and_then(|policy| health_check::translate(policy, common_hostname(&upstream))),
         balancer: policy_source.balancer().cloned(),
         upstream,
-    };
-    Some((cluster, endpoints))
+    }
 }
 
 fn mesh_upstream(

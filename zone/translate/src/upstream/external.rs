@@ -88,8 +88,8 @@ fn endpoint(
         (ADDRESS.to_owned(), reason)
     })?;
     // `hosts` contains the hostnames that resolve to the proxy's own host.
-    let resolved = view.hosts.get(host).map_or(host, |address| address);
-    if let Some(loop_reason) = view.local_addresses.loop_reason(resolved, port) {
+    let mut resolved = view.hosts.resolve(host).into_iter();
+    if let Some(loop_reason) = resolved.find_map(|ip| view.local_addresses.loop_reason(&ip, port)) {
         let reason = format!("'{}' {}", service.address, loop_reason.reason());
         return Err((ADDRESS.to_owned(), reason));
     }

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use torii_ir::{
     DiagnosticLocation, Diagnostics, Endpoint, Endpoints, NoEndpointsReason, ResourceRef,
 };
-use torii_mesh::{Egress, LocalAddresses, UpstreamView};
+use torii_mesh::{Egress, HostAddresses, LocalAddresses, UpstreamView};
 use torii_resource::tags::{Tags, match_rank};
 use torii_resource::{CompactMap, kinds};
 
@@ -48,14 +48,26 @@ pub fn addresses(
     }
     let selector = backend::other_tags(destination);
     let matches_tags = |tags: &CompactMap| match_rank(&selector, tags).is_some();
-    let mut addresses = local_endpoints(upstream, cluster, info, matches_tags, report);
-    addresses.extend(merge_duplicates(remote_endpoints(
-        upstream,
+    let local = local_endpoints(upstream, info, matches_tags);
+    let remote = remote_endpoints(upstream, info, matches_tags);
+    let hosts = local.iter().chain(&remote);
+    let counts = hosts.filter_map(|endpoint| Some(upstream.hosts.get(&endpoint.host)?.len()));
+    let scale = counts.max().unwrap_or(1);
+    let validator = EndpointValidator {
+        local_addresses: &upstream.local_addresses,
         cluster,
-        info,
-        matches_tags,
-        report,
-    )));
+    };
+    let mut usable = |endpoints: Vec<Endpoint>, port_field| -> Vec<Endpoint> {
+        let all = endpoints.into_iter();
+        let all = all.flat_map(|endpoint| per_address(&upstream.hosts, endpoint, scale));
+        all.filter_map(|endpoint| validator.check(endpoint, port_field, report))
+            .collect()
+    };
+    let mut addresses = usable(local, "networking.inbound");
+    addresses.extend(merge_duplicates(match upstream.mesh.uses_zone_egress() {
+        true => remote,
+        false => usable(remote, "networking.advertisedPort"),
+    }));
     addresses.sort_unstable();
     addresses
 }
@@ -67,10 +79,8 @@ pub fn addresses(
 /// (mesh-traffic §3.1).
 fn local_endpoints(
     upstream: &UpstreamView,
-    cluster: &str,
     info: ServiceInfo<'_>,
     matches_tags: impl Fn(&CompactMap) -> bool,
-    report: &mut Diagnostics,
 ) -> Vec<Endpoint> {
     let ingress_count = upstream
         .mesh
@@ -78,23 +88,18 @@ fn local_endpoints(
         .map_or(0, |_| upstream.remote_ingress_count);
     let ready = info.service.map_or(&[][..], |service| &service.endpoints);
     let ready = ready.iter().filter(|endpoint| matches_tags(&endpoint.tags));
-    let validator = EndpointValidator {
-        local_addresses: &upstream.local_addresses,
-        cluster,
-    };
-    let found = ready.filter_map(|endpoint| {
+    let found = ready.map(|endpoint| {
         let dataplane = ResourceRef::of::<kinds::Dataplane>(
             upstream.mesh.name.clone(),
             endpoint.dataplane.clone(),
         );
-        let endpoint = Endpoint {
-            host: resolve_host(upstream, &endpoint.address).to_owned(),
+        Endpoint {
+            host: endpoint.address.clone(),
             port: endpoint.port,
             weight: ingress_count.clamp(1, MAX_WEIGHT),
             tags: endpoint.tags.clone(),
             source: dataplane.field("networking.address"),
-        };
-        validator.check(endpoint, "networking.inbound", report)
+        }
     });
     found.collect()
 }
@@ -103,10 +108,8 @@ fn local_endpoints(
 /// forwards to them. Empty without mTLS, because an ingress routes by SNI.
 fn remote_endpoints(
     upstream: &UpstreamView,
-    cluster: &str,
     info: ServiceInfo<'_>,
     matches_tags: impl Fn(&CompactMap) -> bool,
-    report: &mut Diagnostics,
 ) -> Vec<Endpoint> {
     let remote_service = info.remote.filter(|_| upstream.mesh.mtls().is_some());
     let remotes = remote_service.map_or(&[][..], |service| &service.remotes);
@@ -116,20 +119,15 @@ fn remote_endpoints(
             .flat_map(|remote| egress_endpoints(&upstream.egresses, &remote.tags))
             .collect();
     }
-    let validator = EndpointValidator {
-        local_addresses: &upstream.local_addresses,
-        cluster,
-    };
-    let found = remotes.filter_map(|remote| {
+    let found = remotes.map(|remote| {
         let ingress = ResourceRef::of::<kinds::ZoneIngress>("", remote.ingress.clone());
-        let endpoint = Endpoint {
-            host: resolve_host(upstream, &remote.address).to_owned(),
+        Endpoint {
+            host: remote.address.to_string(),
             port: remote.port,
             weight: remote.instances.min(MAX_WEIGHT),
             tags: remote.tags.clone(),
             source: ingress.field("networking.advertisedAddress"),
-        };
-        validator.check(endpoint, "networking.advertisedPort", report)
+        }
     });
     found.collect()
 }
@@ -172,9 +170,20 @@ fn merge_duplicates(mut addresses: Vec<Endpoint>) -> Vec<Endpoint> {
     addresses
 }
 
-/// Returns the resolved IP address of a hostname, or `host` itself if there is none.
-fn resolve_host<'a>(upstream: &'a UpstreamView, host: &'a str) -> &'a str {
-    upstream.hosts.get(host).map_or(host, |address| address)
+/// Returns one endpoint for each IP address of `endpoint`'s host. Together they have `scale` times
+/// its weight, so that the number of DNS records does not change its share of the traffic.
+fn per_address(hosts: &HostAddresses, endpoint: Endpoint, scale: usize) -> Vec<Endpoint> {
+    let addresses = hosts.resolve(&endpoint.host);
+    let weight = (endpoint.weight as usize * scale).div_ceil(addresses.len());
+    let weight = u32::try_from(weight).unwrap_or(u32::MAX).min(MAX_WEIGHT);
+    let endpoints = std::iter::repeat_n(endpoint, addresses.len()).zip(addresses);
+    endpoints
+        .map(|(endpoint, host)| Endpoint {
+            host,
+            weight,
+            ..endpoint
+        })
+        .collect()
 }
 
 /// Validates the endpoint addresses of one cluster.

@@ -94,8 +94,12 @@ impl MeshIndex {
         };
         let proxy = new.as_ref().and_then(|dataplane| dataplane.gateway.clone());
         let sidecar = new.as_ref().and_then(|dataplane| dataplane.sidecar.clone());
+        let claims = new.as_ref().map(|dataplane| dataplane.pod_claims.clone());
         let tables = &mut self.tables;
         let before = tables.dataplanes.put(&name, new);
+        let old_claims = before.as_ref().map_or(&[][..], |before| &before.pod_claims);
+        self.addresses
+            .replace(old_claims, &claims.unwrap_or_default());
 
         let inbounds = before.as_ref().map_or(&[][..], |before| &before.inbounds);
         let after = tables.dataplanes.inbounds(&name);

@@ -15,6 +15,7 @@ impl MeshIndex {
         service: &str,
         affected: &mut AffectedProxies,
     ) {
+        self.addresses.invalidate(Arc::from(service));
         for user in self.groups_by_service.get(service).into_iter().flatten() {
             if let Some(group) = self.groups.get_mut(user) {
                 invalidate_group(group, affected);

@@ -16,7 +16,7 @@ use crate::index::tables::{CrossMeshContext, ReferencedNames};
 use crate::model::{
     Endpoint, MeshSettings, PackedSidecar, ProxyId, RemoteService, Service, SidecarProxy,
 };
-use crate::view::{CrossMeshGateways, OutboundView, UpstreamView, VipOutbounds};
+use crate::view::{AddressOutbounds, CrossMeshGateways, OutboundView, UpstreamView, VipOutbounds};
 
 /// Looks up the endpoints of cross-mesh gateways by mesh and service. Returns `None` if the mesh
 /// does not exist.
@@ -45,10 +45,12 @@ impl MeshIndex {
         let destinations = proxy.outbound_services().chain(cross_mesh_targets);
         let cross_mesh = destinations.filter_map(|(service, mesh)| Some((service, mesh?)));
         let cross_mesh: BTreeSet<_> = cross_mesh.collect();
-        let upstreams = self.upstreams(proxy, &hostnames, context);
+        let addresses = self.addresses.reachable(proxy);
+        let upstreams = self.upstreams(proxy, (&hostnames, &addresses), context);
         Some(OutboundView {
             cross_mesh: cross_mesh_upstreams(&cross_mesh, &upstreams, context, cross_mesh_gateways),
             hostnames: hostnames.clone(),
+            addresses,
             upstreams,
             policies: self.tables.policies.clone(),
         })
@@ -58,7 +60,7 @@ impl MeshIndex {
     fn upstreams(
         &self,
         proxy: &SidecarProxy,
-        hostnames: &VipOutbounds,
+        (hostnames, addresses): (&VipOutbounds, &AddressOutbounds),
         context: &CrossMeshContext,
     ) -> UpstreamView {
         let tag_sets = proxy.tag_sets();
@@ -74,6 +76,8 @@ impl MeshIndex {
         let destinations = proxy.outbound_services().chain(hostname_targets);
         let destinations = destinations.filter(|(_, mesh)| mesh.is_none());
         let destinations = destinations.map(|(service, _)| Arc::from(service));
+        let destinations =
+            destinations.chain(addresses.values().map(|target| target.service.clone()));
         let services: BTreeSet<Arc<str>> = destinations.chain(self.routed_services()).collect();
         let externals = &self.tables.externals;
         let referenced = ReferencedNames {

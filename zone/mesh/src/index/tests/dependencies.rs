@@ -521,7 +521,11 @@ networking: {address: httpbin.org:443}
     for document in services.split("\n---\n") {
         put(&mut index, resource(document));
     }
-    index.set_host_addresses([(Arc::from("app.example.com"), Arc::from("10.0.0.3"))].into());
+    index.set_host_addresses(
+        [("app.example.com", [10, 0, 0, 3].into())]
+            .into_iter()
+            .collect(),
+    );
     let owner = |service: &str, address: &str| {
         let found = index.instance("default", service, address.parse().unwrap())?;
         Some((found.resource.name, found.endpoint_count))

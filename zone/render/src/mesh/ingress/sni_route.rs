@@ -173,12 +173,15 @@ fn usable_addresses<'a>(
         local_addresses: &view.local_addresses,
         cluster,
     };
-    let addresses = endpoints.filter_map(|endpoint| {
-        let host = view.hosts.get(endpoint.address.as_str());
+    let hosts = endpoints.flat_map(|endpoint| {
+        let hosts = view.hosts.resolve(&endpoint.address).into_iter();
+        hosts.map(move |host| (endpoint, host))
+    });
+    let addresses = hosts.filter_map(|(endpoint, host)| {
         let dataplane =
             ResourceRef::of::<kinds::Dataplane>(mesh.name.clone(), endpoint.dataplane.clone());
         let endpoint = ir::Endpoint {
-            host: host.map_or(&*endpoint.address, |host| host).to_owned(),
+            host,
             port: endpoint.port,
             weight: 1,
             // An ingress needs only the address.

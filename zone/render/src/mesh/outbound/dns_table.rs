@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use serde::Serialize;
 
+use torii_mesh::SidecarView;
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -36,8 +37,9 @@ use torii_proto::envoy::google::protobuf::{BoolValue, Duration};
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use crate::dp_features::DnsMode;
+use crate::dp_features::{DataplaneFeatures, DnsMode};
 use crate::header;
+use crate::mesh::outbound::passthrough;
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::wire;
 
@@ -55,6 +57,27 @@ const MIN_BODY_LIMIT_BYTES: usize = 4_096;
 
 /// Maps each hostname to its VIP, and to its IPv6 VIP if IPv6 is redirected.
 pub(crate) type Records<'a> = BTreeMap<&'a str, (Ipv4Addr, Option<Ipv6Addr>)>;
+
+/// Returns the hostnames that a sidecar's application can resolve.
+pub(crate) fn records<'a>(view: &'a SidecarView, features: &DataplaneFeatures) -> Records<'a> {
+    let redirection = view.proxy.transparent_proxying();
+    let ipv6 = redirection.is_some_and(|ports| passthrough::is_dual_stack(ports, features));
+    let mut records = Records::new();
+    for vip in view
+        .outbound
+        .iter()
+        .flat_map(|client| client.hostnames.values())
+    {
+        let Some(v4) = vip.addresses.first() else {
+            continue;
+        };
+        // A hostname without an IPv6 VIP gets its IPv4-mapped address.
+        let vip_v6 = view.vip_cidrs.advertised_v6(*v4);
+        let v6 = ipv6.then(|| vip_v6.unwrap_or_else(|| v4.to_ipv6_mapped()));
+        records.extend(vip.names.iter().map(|name| (&**name, (*v4, v6))));
+    }
+    records
+}
 
 /// Builds the listener from which the agent gets the hostnames. It is built even for an empty
 /// table, because an agent that gets no response keeps its old table or delays its startup.

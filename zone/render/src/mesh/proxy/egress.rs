@@ -15,7 +15,7 @@ use crate::endpoint;
 use crate::mesh::egress::build_egress_route;
 use crate::mesh::ingress::sni_route::{ServerNames, SniRoute};
 use crate::mesh::ingress::{cluster, listener};
-use crate::mesh::proxy::sidecar::add_secrets;
+use crate::mesh::proxy::sidecar::{add_secrets, referenced_secrets};
 use crate::resource::{Rendered, TypeUrl, XdsSnapshot};
 use crate::tls::identity::ProxyIdentity;
 
@@ -113,11 +113,13 @@ pub fn render_egress(
             report.outage(location, field, reason);
         }
     }
+    let secrets = referenced_secrets(&snapshot);
     for mesh in &view.meshes {
         let identity = identities.get(&mesh.sidecar.mesh.name);
         add_secrets(
             &mesh.sidecar,
             identity.map(|identity| &**identity),
+            &secrets,
             &mut snapshot,
             &mut report,
         );

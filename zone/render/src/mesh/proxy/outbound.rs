@@ -6,25 +6,25 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, format};
-use torii_mesh::{OutboundView, Protocol, SidecarView, VipOutbound};
+use torii_mesh::{OutboundView, Protocol, SidecarView, ViewChanges, VipOutbound};
 use torii_resource::kinds::{RateLimit, Retry, Timeout, TrafficLog};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::{ResourceKey, kinds};
 use torii_translate::outbound::{
-    OutboundResolver, OutboundTarget, ServedOutbound, WeightedDestination, outbounds,
+    AddressOutbound, OutboundResolver, OutboundTarget, ServedOutbound, WeightedDestination,
+    outbounds,
 };
 use torii_translate::policy::timeout::Timeouts;
 use torii_translate::policy::tracing::Tracer;
 use torii_translate::policy::{access_log, rate_limit, retry};
 use torii_translate::upstream::backend::UpstreamKind;
-use torii_translate::upstream::cluster::{ClusterSpec, translate};
+use torii_translate::upstream::cluster::{ClusterSpec, translate, translate_for_pod};
 use torii_translate::upstream::policies::PolicySource;
 use torii_translate::upstream::resolve;
 
 use crate::dp_features::DataplaneFeatures;
-use crate::mesh::outbound::dns_table::Records;
 use crate::mesh::outbound::listener::OutboundSettings;
-use crate::mesh::outbound::{dns_table, listener, passthrough};
+use crate::mesh::outbound::{listener, passthrough};
 use crate::mesh::proxy::outbound_cache::{OutboundCache, OutboundKey, RenderedOutbound};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::{cluster, endpoint};
@@ -60,7 +60,7 @@ pub(super) fn render_all(
     };
     let declared = outbounds(&view.proxy, dataplane, report).into_iter();
     let declared = declared.filter_map(|outbound| Some(OutboundKey::Declared(outbound.index?)));
-    for key in declared.chain(client.vip_keys()) {
+    for key in declared.chain(client.generated_keys()) {
         let rendered = client.render_outbound(&key);
         cache.insert(key, rendered, snapshot);
     }
@@ -106,20 +106,19 @@ pub(super) fn assignments<'a>(
     Some(assignments_by_key)
 }
 
-/// Returns the keys of the proxy's outbounds for these mesh hostnames.
-pub(super) fn keys_for_hostnames(
-    view: &SidecarView,
-    names: &BTreeSet<Arc<str>>,
-) -> BTreeSet<OutboundKey> {
+/// Returns the keys of the proxy's outbounds for the mesh hostnames and addresses that changed.
+pub(super) fn changed_keys(view: &SidecarView, changes: &ViewChanges) -> BTreeSet<OutboundKey> {
     let client = view.outbound.as_ref();
     let Some(client) = client.filter(|_| view.proxy.transparent_proxying().is_some()) else {
         return BTreeSet::new();
     };
-    let found = names
-        .iter()
-        .filter_map(|name| client.hostnames.get_key_value(name));
-    found
+    let names = changes.hostnames.iter();
+    let names = names.filter_map(|name| client.hostnames.get_key_value(name));
+    let addresses = changes.addresses.iter().copied();
+    let addresses = addresses.filter(|address| client.addresses.contains_key(address));
+    names
         .flat_map(|(name, vip)| keys_for_vip(name, vip))
+        .chain(addresses.map(OutboundKey::Address))
         .collect()
 }
 
@@ -133,29 +132,6 @@ fn keys_for_vip(name: &Arc<str>, vip: &VipOutbound) -> impl Iterator<Item = Outb
             port: *port,
         })
     })
-}
-
-/// Builds the resource that delivers the hostname-to-VIP table to the DNS resolver.
-pub(super) fn dns_table_resource(
-    view: &SidecarView,
-    features: &DataplaneFeatures,
-) -> Option<XdsResource> {
-    let redirection = view.proxy.transparent_proxying()?;
-    let client = view.outbound.as_ref()?;
-    let resolver = features.dns.as_ref()?;
-    let ipv6 = passthrough::is_dual_stack(redirection, features);
-    let mut records = Records::new();
-    for vip in client.hostnames.values() {
-        let Some(v4) = vip.addresses.first() else {
-            continue;
-        };
-        // A hostname without an IPv6 VIP gets its IPv4-mapped address.
-        let vip_v6 = view.vip_cidrs.advertised_v6(*v4);
-        let v6 = ipv6.then(|| vip_v6.unwrap_or_else(|| v4.to_ipv6_mapped()));
-        let names = vip.names.iter().map(|name| &**name);
-        records.extend(names.map(|name| (name, (*v4, v6))));
-    }
-    Some(dns_table::build(resolver, &records))
 }
 
 /// Returns the key of the proxy's Dataplane.
@@ -186,11 +162,13 @@ impl<'a> OutboundParams<'a> {
         })
     }
 
-    /// Returns one outbound key per VIP and port of all mesh hostnames.
-    fn vip_keys(&self) -> impl Iterator<Item = OutboundKey> {
+    /// Returns one outbound key per VIP and port of all mesh hostnames, and per other address.
+    fn generated_keys(&self) -> impl Iterator<Item = OutboundKey> {
         let redirected = self.view.proxy.transparent_proxying().is_some();
         let names = self.client.hostnames.iter().filter(move |_| redirected);
-        names.flat_map(|(name, vip)| keys_for_vip(name, vip))
+        let addresses = self.client.addresses.keys().copied();
+        let vips = names.flat_map(|(name, vip)| keys_for_vip(name, vip));
+        vips.chain(addresses.map(OutboundKey::Address))
     }
 
     /// Renders one outbound. The result depends on the endpoints of its own destinations only.
@@ -213,8 +191,8 @@ impl<'a> OutboundParams<'a> {
                 let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
                     continue;
                 };
-                // External endpoints are inlined in the cluster.
-                if info.kind != UpstreamKind::External {
+                // External endpoints are inlined in the cluster, and a pod's cluster has none.
+                if info.kind != UpstreamKind::External && weighted.pod_protocol.is_none() {
                     let cluster_ref = (&*weighted.cluster, &weighted.destination);
                     let endpoints =
                         resolve::endpoints(upstream, cluster_ref, info.kind, &mut report);
@@ -232,6 +210,16 @@ impl<'a> OutboundParams<'a> {
             OutboundKey::Declared(index) => {
                 if let Some(outbound) = ServedOutbound::from_dataplane(&self.view.proxy, *index) {
                     visit(outbound);
+                }
+            }
+            OutboundKey::Address(address) => {
+                let redirection = self.view.proxy.transparent_proxying();
+                let is_redirected = address.is_ipv4()
+                    || redirection
+                        .is_some_and(|ports| passthrough::is_dual_stack(ports, self.features));
+                let outbound = AddressOutbound::find(self.view, *address);
+                if let Some(outbound) = outbound.filter(|_| is_redirected) {
+                    visit(outbound.served());
                 }
             }
             OutboundKey::Vip {
@@ -285,6 +273,13 @@ impl<'a> OutboundParams<'a> {
                 http: protocol.is_http(),
                 policy_source,
             };
+            if weighted.pod_protocol.is_some() {
+                let cluster = translate_for_pod(upstream, spec, &mut rendered.report);
+                let cluster = cluster.map(|pod| cluster::render_original_dst(spec.name, &pod));
+                let cluster = cluster.map(|cluster| (TypeUrl::Cluster, cluster));
+                rendered.resources.extend(cluster);
+                continue;
+            }
             let Some((cluster, endpoints)) = translate(upstream, spec, &mut rendered.report) else {
                 continue;
             };

@@ -1,6 +1,7 @@
 //! Tracks the rendered outbounds of a sidecar so that individual outbounds can be rendered again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use torii_ir::Diagnostic;
@@ -22,6 +23,8 @@ pub(crate) enum OutboundKey {
         address: usize,
         port: u16,
     },
+    /// The outbound for an address of a Kubernetes Service, a pod or an ExternalService.
+    Address(SocketAddr),
 }
 
 /// The resources that one outbound adds to its proxy's snapshot.
@@ -186,6 +189,12 @@ impl OutboundCache {
         } else {
             self.diagnostics.insert(key.clone(), diagnostics);
         }
+    }
+
+    /// Returns the names of this type that outbounds reference but do not define.
+    pub(crate) fn dependencies(&self, type_url: TypeUrl) -> impl Iterator<Item = &Arc<str>> {
+        let all = self.dependency_counts.keys();
+        all.filter_map(move |(other, name)| (*other == type_url).then_some(name))
     }
 
     /// Returns whether an outbound has diagnostics.

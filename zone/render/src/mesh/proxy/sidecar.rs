@@ -1,8 +1,11 @@
 //! Renders the xDS resources of a sidecar (mesh-traffic §2.1-§2.4).
 
+mod outbounds;
 mod renderer;
+mod shared;
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use torii_ir::Diagnostic;
@@ -12,14 +15,16 @@ use torii_mesh::{MissingSecretPolicy, SecretData, SidecarView};
 use torii_resource::kinds;
 use torii_resource::{ResourceKey, policy};
 use torii_translate::last_known_good;
+use torii_translate::outbound::AddressOutbound;
 use torii_translate::policy::tracing::Tracer;
 use torii_translate::tls::CaBundle;
 
-use crate::dp_features::DataplaneFeatures;
+use crate::dp_features::{DataplaneFeatures, DnsMode};
 use crate::mesh::inbound::listener::InboundSecurity;
 use crate::mesh::inbound::model::MtlsMode;
 use crate::mesh::inbound::redirection::check_host;
 use crate::mesh::inbound::{cluster, listener, model, rules};
+use crate::mesh::outbound::dns_table::{self, Records};
 use crate::mesh::outbound::passthrough;
 use crate::mesh::proxy::outbound;
 use crate::mesh::proxy::outbound_cache::OutboundCache;
@@ -28,7 +33,9 @@ use crate::resource::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::identity::ProxyIdentity;
 use crate::tls::secret;
 
+use outbounds::RenderedOutbounds;
 pub use renderer::SidecarRenderer;
+pub(crate) use shared::SharedSidecarState;
 
 /// Renders the complete configuration of a sidecar: a listener and a workload cluster per inbound,
 /// a listener and destination clusters per outbound, and the secrets that they reference.
@@ -43,33 +50,27 @@ pub fn render_sidecar(
     identity: Option<&ProxyIdentity>,
     features: &DataplaneFeatures,
 ) -> Rendered {
-    let sidecar = RenderedSidecar::new(view, identity, features);
-    let (errors, notes) = sidecar.diagnostics();
-    Rendered {
-        resources: sidecar.snapshot,
-        errors,
-        notes,
-    }
+    let outbounds = RenderedOutbounds::new(view, features);
+    let records = dns_table::records(view, features);
+    let own = OwnResources::new(view, identity, features, (&records, &outbounds.cache));
+    own.with_outbounds(view, &outbounds)
 }
 
-/// A sidecar's complete configuration, with the state needed to render individual outbounds again.
+/// Everything in a sidecar's configuration except its outbounds, which replicas share.
 #[derive(Debug)]
-struct RenderedSidecar {
+struct OwnResources {
     snapshot: XdsSnapshot,
-    outbounds: OutboundCache,
-    /// Errors other than those of the outbounds.
     errors: Vec<Diagnostic>,
     notes: Vec<Diagnostic>,
-    /// Whether no outbound resource was replaced by another resource with the same name.
-    /// Incremental updates require this.
-    conflict_free: bool,
 }
 
-impl RenderedSidecar {
+impl OwnResources {
+    /// Renders the resources, including the secrets and the collector that `outbounds` reference.
     fn new(
         view: &SidecarView,
         identity: Option<&ProxyIdentity>,
         features: &DataplaneFeatures,
+        (records, outbounds): (&Records<'_>, &OutboundCache),
     ) -> Self {
         let mut report = Diagnostics::default();
         let mut snapshot = XdsSnapshot::new();
@@ -77,42 +78,75 @@ impl RenderedSidecar {
         let tracer = Tracer::for_sidecar(view);
         add_inbounds(view, tracer, &key, &mut snapshot, &mut report);
         check_host(view, features, &key, &mut report);
-        let outbounds =
-            outbound::render_all(view, (tracer, features), &key, &mut snapshot, &mut report);
-        let mut others = XdsSnapshot::new();
-        if let Some(resource) = outbound::dns_table_resource(view, features) {
-            others.insert(TypeUrl::Listener, resource);
+        if let Some(mode) = dns_mode(view, features) {
+            snapshot.insert(TypeUrl::Listener, dns_table::build(mode, records));
         }
         if let Some(redirection) = view.proxy.transparent_proxying() {
-            passthrough::add_listeners(view, redirection, features, &mut others);
+            passthrough::add_listeners(view, redirection, features, &mut snapshot);
         }
-        if let Some(resource) =
-            tracer.and_then(|tracer| tracing_cluster(view, tracer, &snapshot, &mut report))
+        if let Some(resource) = tracer
+            .and_then(|tracer| tracing_cluster(view, tracer, (&snapshot, outbounds), &mut report))
         {
-            others.insert(TypeUrl::Cluster, resource);
+            snapshot.insert(TypeUrl::Cluster, resource);
         }
-        let mut conflict_free = true;
-        for (type_url, resource) in others.iter() {
-            conflict_free &= snapshot.insert(type_url, resource.clone()).is_none();
-        }
-        add_secrets(view, identity, &mut snapshot, &mut report);
+        let mut secrets = referenced_secrets(&snapshot);
+        secrets.extend(outbounds.dependencies(TypeUrl::Secret).cloned());
+        add_secrets(view, identity, &secrets, &mut snapshot, &mut report);
         let (errors, notes) = report.finish();
         Self {
             snapshot,
-            outbounds,
             errors,
             notes,
-            conflict_free,
         }
     }
 
-    /// Returns all errors and warnings.
-    fn diagnostics(&self) -> (Vec<Diagnostic>, Vec<Diagnostic>) {
+    /// Returns the complete configuration, in time that does not depend on the number of outbounds.
+    fn with_outbounds(&self, view: &SidecarView, outbounds: &RenderedOutbounds) -> Rendered {
+        let mut resources = outbounds.snapshot.clone();
+        remove_own_addresses(view, &mut resources);
+        for (type_url, resource) in self.snapshot.iter() {
+            resources.insert(type_url, resource.clone());
+        }
         let mut report = Diagnostics::default();
         report.extend_errors(&self.errors);
         report.extend_notes(&self.notes);
-        self.outbounds.replay_diagnostics(&mut report);
-        report.finish()
+        outbounds.replay_diagnostics(&mut report);
+        let (errors, notes) = report.finish();
+        Rendered {
+            resources,
+            errors,
+            notes,
+        }
+    }
+}
+
+/// Returns how the proxy delivers its DNS table, or `None` if it has none.
+fn dns_mode<'a>(view: &SidecarView, features: &'a DataplaneFeatures) -> Option<&'a DnsMode> {
+    let has_table = view.proxy.transparent_proxying().is_some() && view.outbound.is_some();
+    features.dns.as_ref().filter(|_| has_table)
+}
+
+/// Removes the outbound listeners at the proxy's own IPs. Envoy hands a redirected connection to the
+/// listener for its destination in either direction, so they would receive inbound connections.
+fn remove_own_addresses(view: &SidecarView, snapshot: &mut XdsSnapshot) {
+    let Some(client) = &view.outbound else {
+        return;
+    };
+    let own = view.proxy.own_ips().into_iter().flat_map(|ip| {
+        let ports = SocketAddr::new(ip, 0)..=SocketAddr::new(ip, u16::MAX);
+        client.addresses.range(ports)
+    });
+    for outbound in own.filter_map(|(address, _)| AddressOutbound::find(view, *address)) {
+        let name = outbound.served().listener_name();
+        let Some(listener) = snapshot.remove(TypeUrl::Listener, &name) else {
+            continue;
+        };
+        for name in &listener.routes {
+            snapshot.remove(TypeUrl::Route, name);
+        }
+        for name in &listener.extensions {
+            snapshot.remove(TypeUrl::ExtensionConfig, name);
+        }
     }
 }
 
@@ -146,7 +180,7 @@ fn add_inbounds(
 fn tracing_cluster(
     view: &SidecarView,
     tracer: Tracer<'_>,
-    snapshot: &XdsSnapshot,
+    (snapshot, outbounds): (&XdsSnapshot, &OutboundCache),
     report: &mut Diagnostics,
 ) -> Option<XdsResource> {
     let name = tracer.cluster_name();
@@ -160,31 +194,31 @@ fn tracing_cluster(
             None
         }
         Ok(collector) => {
-            let references_collector = |listener: &Arc<XdsResource>| {
-                listener
-                    .clusters
-                    .iter()
-                    .any(|referenced| **referenced == *name)
-            };
-            let is_referenced = snapshot
-                .of_type(TypeUrl::Listener)
-                .any(references_collector);
+            let listeners = snapshot.of_type(TypeUrl::Listener);
+            let is_referenced = listeners
+                .flat_map(|listener| &listener.clusters)
+                .chain(outbounds.dependencies(TypeUrl::Cluster))
+                .any(|referenced| **referenced == *name);
             is_referenced.then(|| XdsResource::new(name.as_str(), &tracing::cluster(&collector)))
         }
     }
 }
 
-/// Adds the identity and CA secrets that the snapshot's resources reference.
+/// Returns the secrets that the snapshot's resources reference.
+pub(super) fn referenced_secrets(snapshot: &XdsSnapshot) -> BTreeSet<Arc<str>> {
+    let resources = snapshot.iter().map(|(_, resource)| resource);
+    let names = resources.flat_map(|resource| &resource.secrets);
+    names.cloned().collect()
+}
+
+/// Adds the identity and CA secrets that are in `referenced`.
 pub(super) fn add_secrets(
     view: &SidecarView,
     identity: Option<&ProxyIdentity>,
+    referenced: &BTreeSet<Arc<str>>,
     snapshot: &mut XdsSnapshot,
     report: &mut Diagnostics,
 ) {
-    let referenced: BTreeSet<Arc<str>> = snapshot
-        .iter()
-        .flat_map(|(_, resource)| resource.secrets.iter().cloned())
-        .collect();
     let own_mesh = &view.mesh.name;
     let placeholders = view.missing_secrets == MissingSecretPolicy::Placeholder;
     if referenced.contains(SecretName::identity(own_mesh).as_str()) {

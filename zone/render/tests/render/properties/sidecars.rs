@@ -285,7 +285,7 @@ proptest! {
         index.apply(changes(&initial));
         let initial = initial.into_iter().map(|item| (item.key.clone(), item));
         let mut state: BTreeMap<_, _> = initial.collect();
-        let mut hosts = HostAddresses::new();
+        let mut hosts = HostAddresses::default();
         let mut renderers: BTreeMap<ProxyId, SidecarRenderer> = BTreeMap::new();
         let (mut number, mut features) = (1, DataplaneFeatures::default());
         // The last configuration of each proxy that has not been reported as affected since.
@@ -299,7 +299,7 @@ proptest! {
                 Step::Lease(address, lease) => put(&mut state, &mut index, lease_change(address, lease)),
                 Step::Cidr(range, were_used) => put(&mut state, &mut index, cidr_change(range, were_used)),
                 Step::Host(address) => {
-                    hosts = [("a.host".into(), address.into())].into();
+                    hosts = HostAddresses::from_iter([("a.host", address.parse().unwrap())]);
                     index.set_host_addresses(hosts.clone())
                 }
                 Step::Identity(other) => {

@@ -1,0 +1,70 @@
+//! Computes the changes that remain to be sent, in time proportional to what changed.
+
+use std::sync::Arc;
+
+use torii_kds::subscription::Diff;
+use torii_render::{TypeUrl, XdsSnapshot};
+
+use super::type_state::TypeState;
+
+impl TypeState {
+    /// Marks resources whose desired version, or Envoy's subscription or version, changed.
+    pub(super) fn recheck(&mut self, names: impl IntoIterator<Item = Arc<str>>) {
+        if let Some(Diff { upserts, removals }) = self.pending.take() {
+            self.stale = Some(upserts.into_iter().chain(removals).collect());
+        }
+        if let Some(stale) = &mut self.stale {
+            stale.extend(names);
+        }
+    }
+
+    /// Like [`Self::recheck`], for all resources.
+    pub(super) fn recheck_all(&mut self) {
+        (self.pending, self.stale) = (None, None);
+    }
+
+    /// Recomputes the pending changes if needed. Quarantined versions are excluded.
+    pub(super) fn refresh_pending(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
+        if self.pending.is_none() {
+            self.pending = Some(self.compute_pending(type_url, snapshot));
+        }
+        // Every test of a session also checks that no change was missed.
+        #[cfg(test)]
+        {
+            let unsubscribed = self.unsubscribed.clone();
+            let expected = self.compute_pending(type_url, snapshot).upserts;
+            assert_eq!(self.pending.as_ref().unwrap().upserts, expected);
+            assert_eq!(unsubscribed, self.unsubscribed);
+        }
+    }
+
+    fn compute_pending(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) -> Diff {
+        let subscription = &self.subscription;
+        let version = |name: &str| Some(snapshot.get(type_url, name)?.version.as_str());
+        let mut diff = if let Some(stale) = self.stale.take() {
+            for name in &stale {
+                if version(name).is_some() && !subscription.is_subscribed(name) {
+                    self.unsubscribed.insert(name.clone());
+                } else {
+                    self.unsubscribed.remove(name);
+                }
+            }
+            subscription.diff_names(stale.iter().map(|name| (name.clone(), version(name))))
+        } else {
+            let all = || snapshot.of_type(type_url);
+            let names = all().map(|resource| resource.shared_name());
+            let unsubscribed = names.filter(|name| !subscription.is_subscribed(name));
+            self.unsubscribed = unsubscribed.collect();
+            subscription.diff(all().map(|resource| (&*resource.name, resource.version.as_str())))
+        };
+        diff.upserts
+            .retain(|name| !self.is_quarantined(name, snapshot.get(type_url, name)));
+        diff
+    }
+
+    /// Returns whether the newest version of every resource was sent or rejected.
+    pub(super) fn is_all_sent(&self) -> bool {
+        let pending = self.pending.as_ref();
+        self.unsubscribed.is_empty() && pending.is_some_and(|pending| pending.upserts.is_empty())
+    }
+}

@@ -1,0 +1,69 @@
+//! Converts a Service to a KubernetesService, which makes sidecars route its addresses through the
+//! mesh (kubernetes §2.4.2, decision 021).
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use serde_json::{Value, json};
+use torii_resource::kinds::{KubernetesService, KubernetesServicePort};
+use torii_resource::labels::ORIGIN_ZONE;
+use torii_resource::meta::label;
+
+use super::observed::{SlimService, is_tcp};
+
+/// Returns the KubernetesService object of a Service, or `None` if kube-proxy keeps routing it.
+///
+/// `pods` has an item for each running pod that the Service selects: its mesh if it receives traffic
+/// through a sidecar, otherwise `None`. A headless Service needs no object, because its names
+/// resolve to pod addresses, which the Dataplanes contain.
+pub(super) fn convert_service(
+    service: &SlimService,
+    pods: impl Iterator<Item = Option<String>>,
+) -> Option<Value> {
+    let spec = &service.spec;
+    // An invalid annotation is reported when the Service's pods are converted.
+    if spec.selector.is_empty() || service.is_external_name() || service.is_ignored() == Ok(true) {
+        return None;
+    }
+    let balancers = service.status.load_balancer.ingress.iter();
+    // In this mode, Kubernetes sends even traffic from pods through the load balancer.
+    let balancers = balancers.filter(|ingress| ingress.ip_mode != "Proxy");
+    let ports = spec.ports.iter().filter(|port| is_tcp(&port.protocol));
+    let ports = ports.filter_map(|port| {
+        Some(KubernetesServicePort {
+            port: port.port.try_into().ok()?,
+            service: service.service_tag(port.port),
+        })
+    });
+    let mut converted = KubernetesService {
+        cluster_ips: parse_ips(spec.cluster_ips.iter().chain([&spec.cluster_ip])),
+        external_ips: parse_ips(
+            balancers
+                .map(|ingress| &ingress.ip)
+                .chain(&spec.external_ips),
+        ),
+        ports: ports.collect(),
+        ..KubernetesService::default()
+    };
+    if converted.cluster_ips.is_empty() || converted.ports.is_empty() {
+        return None;
+    }
+    for mesh in pods {
+        converted.other_pods += u32::from(mesh.is_none());
+        converted.meshes.extend(mesh);
+    }
+    // A Service without any pods is kept, because another zone may have its endpoints.
+    let meta = &service.metadata;
+    (!converted.meshes.is_empty() || converted.other_pods == 0).then(|| {
+        let labels = json!({ label::ORIGIN: ORIGIN_ZONE });
+        json!({
+            "metadata": { "name": meta.name, "namespace": meta.namespace, "labels": labels },
+            "spec": converted,
+        })
+    })
+}
+
+/// Skips the values that are not addresses: `None`, and the empty IP of a balancer with a hostname.
+fn parse_ips<'a>(values: impl Iterator<Item = &'a String>) -> BTreeSet<IpAddr> {
+    values.filter_map(|value| value.parse().ok()).collect()
+}

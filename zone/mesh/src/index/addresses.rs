@@ -1,0 +1,245 @@
+//! Maps the addresses of Kubernetes Services, pods and ExternalServices to the services that
+//! sidecars route them to (decision 021).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use torii_resource::kinds::{KubernetesService, PodInboundRole};
+use torii_resource::meta::label;
+
+use crate::index::Index;
+use crate::index::tables::{CrossMeshContext, Tables};
+use crate::model::{AddressClaim, AddressOwner, AddressTarget, SidecarProxy};
+use crate::view::AddressOutbounds;
+
+/// The KubernetesServices of the zone.
+#[derive(Debug, Default)]
+pub(super) struct KubernetesServices {
+    by_name: BTreeMap<String, KubernetesService>,
+    /// Pairs of the service of a port and the name of its KubernetesService.
+    by_service: BTreeSet<(Arc<str>, String)>,
+}
+
+impl KubernetesServices {
+    /// Adds, replaces or removes a KubernetesService. Returns the services that it affects.
+    pub(super) fn put(&mut self, name: &str, new: Option<KubernetesService>) -> Vec<Arc<str>> {
+        let services = |spec: Option<&KubernetesService>| -> Vec<Arc<str>> {
+            let ports = spec.into_iter().flat_map(|spec| &spec.ports);
+            ports.map(|port| Arc::from(&*port.service)).collect()
+        };
+        let before = services(self.by_name.remove(name).as_ref());
+        let after = services(new.as_ref());
+        let entry = |service: &Arc<str>| (service.clone(), name.to_owned());
+        for service in &before {
+            self.by_service.remove(&entry(service));
+        }
+        self.by_service.extend(after.iter().map(entry));
+        self.by_name.extend(new.map(|new| (name.to_owned(), new)));
+        [before, after].concat()
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        self.by_name.keys()
+    }
+
+    /// Returns the services of all ports.
+    pub(super) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.by_service.iter().map(|(service, _)| service)
+    }
+
+    fn for_service(&self, service: &Arc<str>) -> impl Iterator<Item = &KubernetesService> {
+        let entries = self.by_service.range((service.clone(), String::new())..);
+        let entries = entries.take_while(move |(other, _)| other == service);
+        entries.filter_map(|(_, name)| self.by_name.get(name))
+    }
+}
+
+impl Index {
+    /// Returns the address that Kubernetes DNS gives a proxy's application for the name of a Service
+    /// (`SERVICE[.NAMESPACE[.svc...]]`), or of a pod in the same mesh (`POD.SERVICE...`).
+    pub fn kubernetes_address(&self, client: &SidecarProxy, host: &str) -> Option<IpAddr> {
+        if torii_vip::validation::service_name(host).is_some() {
+            return None;
+        }
+        let tag_sets = client.tag_sets();
+        let own = tag_sets
+            .iter()
+            .find_map(|tags| tags.get(label::NAMESPACE))?;
+        let service = |name: &str, namespace: &str| {
+            let all = &self.context.kubernetes_services.by_name;
+            let spec = all.get(&format!("{name}.{namespace}"))?;
+            spec.cluster_ips.first().copied()
+        };
+        let pod = |name: &str, service: &str, namespace: &str| {
+            let mesh = self.meshes.get(&client.id.mesh)?;
+            let networking = mesh
+                .dataplane(&format!("{name}.{namespace}"))?
+                .spec
+                .networking?;
+            let tags = networking.inbound.iter().map(|inbound| &inbound.tags);
+            let mut names = tags.filter_map(|tags| tags.get(PodInboundRole::SERVICE_NAME_TAG));
+            names.find(|name| *name == service)?;
+            networking.address.parse().ok()
+        };
+        let labels: Vec<_> = host
+            .split('.')
+            .take_while(|label| *label != "svc")
+            .collect();
+        match labels[..] {
+            [name] => service(name, own),
+            [first, second] => pod(first, second, own).or_else(|| service(first, second)),
+            [name, service, namespace] => pod(name, service, namespace),
+            _ => None,
+        }
+    }
+}
+
+/// The addresses that the sidecars of one mesh route.
+#[derive(Debug, Default)]
+pub(super) struct AddressTable {
+    /// The target of the winning claim to each address.
+    all: AddressOutbounds,
+    by_address: BTreeMap<SocketAddr, BTreeSet<Arc<AddressClaim>>>,
+    by_service: BTreeMap<Arc<str>, BTreeSet<Arc<AddressClaim>>>,
+    /// Services whose claims, other than those of pods, must be computed again.
+    stale: BTreeSet<Arc<str>>,
+    /// Services whose claims changed since the last refresh.
+    changed: BTreeSet<Arc<str>>,
+}
+
+impl AddressTable {
+    /// Marks a service whose endpoints, KubernetesService or ExternalServices changed.
+    pub(super) fn invalidate(&mut self, service: Arc<str>) {
+        self.stale.insert(service);
+    }
+
+    /// Replaces the claims `before` with `after`.
+    pub(super) fn replace(&mut self, before: &[AddressClaim], after: &[AddressClaim]) {
+        for claim in before.iter().filter(|claim| !after.contains(claim)) {
+            self.put(claim, false);
+        }
+        for claim in after.iter().filter(|claim| !before.contains(claim)) {
+            self.put(claim, true);
+        }
+    }
+
+    /// Updates the stale services. Returns the services whose addresses changed.
+    pub(super) fn refresh(
+        &mut self,
+        tables: &Tables,
+        context: &CrossMeshContext,
+    ) -> BTreeSet<Arc<str>> {
+        for service in std::mem::take(&mut self.stale) {
+            let claims = self.by_service.get(&service).into_iter().flatten();
+            let claims = claims.filter(|claim| claim.target.pod.is_none());
+            let before: Vec<_> = claims.map(|claim| AddressClaim::clone(claim)).collect();
+            self.replace(&before, &service_claims(&service, tables, context));
+        }
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Returns the addresses of the services that the proxy's application may reach.
+    pub(super) fn reachable(&self, proxy: &SidecarProxy) -> AddressOutbounds {
+        let Some(services) = proxy.reachable_services() else {
+            return self.all.clone();
+        };
+        let claims = services.iter().map(String::as_str);
+        let claims = claims.filter_map(|service| self.by_service.get(service));
+        let claims: BTreeSet<_> = claims.flatten().collect();
+        // The last entry for an address is kept.
+        let entries = claims.into_iter().rev();
+        entries
+            .map(|claim| (claim.address, claim.target.clone()))
+            .collect()
+    }
+
+    fn put(&mut self, claim: &AddressClaim, present: bool) {
+        let claim = Arc::new(claim.clone());
+        let (address, service) = (claim.address, &claim.target.service);
+        set_claim(&mut self.by_address, address, &claim, present);
+        set_claim(&mut self.by_service, service.clone(), &claim, present);
+        match self.by_address.get(&address).and_then(BTreeSet::first) {
+            Some(winner) => self.all.insert(address, winner.target.clone()),
+            None => self.all.remove(&address),
+        };
+        self.changed.insert(service.clone());
+    }
+}
+
+fn set_claim<K: Ord>(
+    index: &mut BTreeMap<K, BTreeSet<Arc<AddressClaim>>>,
+    key: K,
+    claim: &Arc<AddressClaim>,
+    present: bool,
+) {
+    if present {
+        index.entry(key).or_default().insert(claim.clone());
+    } else if let Some(claims) = index.get_mut(&key) {
+        claims.remove(claim);
+        if claims.is_empty() {
+            index.remove(&key);
+        }
+    }
+}
+
+/// Returns the claims of a service to the addresses of its Kubernetes Service and ExternalServices.
+fn service_claims(
+    service: &Arc<str>,
+    tables: &Tables,
+    context: &CrossMeshContext,
+) -> Vec<AddressClaim> {
+    let claim = |address, owner| AddressClaim {
+        address,
+        owner,
+        target: AddressTarget {
+            service: service.clone(),
+            pod: None,
+        },
+    };
+    let externals = tables
+        .externals
+        .for_service(service)
+        .filter_map(|external| {
+            let owner =
+                AddressOwner::ExternalService(external.created, Arc::from(&*external.key.name));
+            Some(claim(external.intercepted_address()?, owner))
+        });
+    let mut claims: Vec<_> = externals.collect();
+    let specs = context.kubernetes_services.for_service(service);
+    for spec in specs.filter(|spec| is_in_mesh(service, spec, tables, context)) {
+        let ports = spec.ports.iter();
+        for port in ports.filter(|port| port.service == **service && port.port > 0) {
+            for (ips, owner) in [
+                (&spec.cluster_ips, AddressOwner::ClusterIp),
+                (&spec.external_ips, AddressOwner::ExternalIp),
+            ] {
+                let addresses = ips.iter().map(|ip| SocketAddr::new(*ip, port.port));
+                claims.extend(addresses.map(|address| claim(address, owner.clone())));
+            }
+        }
+    }
+    claims
+}
+
+/// Returns whether the mesh, rather than kube-proxy, routes the port of a Kubernetes Service.
+fn is_in_mesh(
+    service: &str,
+    spec: &KubernetesService,
+    tables: &Tables,
+    context: &CrossMeshContext,
+) -> bool {
+    let mut roles =
+        (tables.services.instances_of(service)).map(|(tags, _)| PodInboundRole::from_tags(tags));
+    if roles.any(|role| role == Some(PodInboundRole::Excluded)) {
+        return false;
+    }
+    let local = tables.services.get(service);
+    if spec.has_pods_outside(&tables.mesh) {
+        // While sidecars are rolled out, the other pods serve until the first new one is ready.
+        return local.is_some_and(|local| !local.endpoints.is_empty());
+    }
+    local.is_some()
+        || context.remote_service(&tables.mesh, service).is_some()
+        || tables.last_protocols.all().contains_key(service)
+}
