@@ -10,7 +10,8 @@ if [ "${TORII_SMOKE_TEST:-}" != inside ]; then
     TORII_SMOKE_TEST=inside exec unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$@"
 fi
 ip link set lo up
-container=$(buildah from "localhost/torii-dp:${1:-latest}")
+tag=${1:-$(sed -n 's/^appVersion: //p' "$(dirname "$0")/../helm/torii/Chart.yaml")}
+container=$(buildah from "localhost/torii-dp:$tag")
 trap 'buildah rm "$container" > /dev/null' EXIT
 buildah run --isolation chroot --user 5678:5678 --env HOME=/tmp "$container" -- timeout 120 sh -eu -c '
     trap "tail -n 3 /tmp/*.log" EXIT
