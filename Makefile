@@ -23,8 +23,6 @@ BUILD_RELEASE := $(CARGO) build --release -p torii-cli
 BENCH := $(CARGO) bench
 # Runs the tests that this host can run with nextest, and lists the others.
 TEST := .ci/test
-# Prints the directory with the Kubernetes binaries. The first run installs them from conda-forge.
-KUBERNETES := chaos/kubernetes/install
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo test verify fmt docs chaos bench dist fuzz envoy
@@ -56,8 +54,9 @@ make test-NAME   run a longer test suite:
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
-  kubernetes     run torii-kube against a real API server (needs micromamba)
-  helm           install the chart in clusters and inject failures (needs root, micromamba and Go; SCENARIOS='a b')
+  kubernetes     build the images and run the chart on real clusters (needs root, apt and micromamba;
+                 SCENARIOS='a b' selects scenarios, and SCENARIOS=main those of CI)
+  kubernetes-api run torii-kube against a real API server (needs micromamba)
 
 make chaos-NAME  run a fault test:
   ci             the simulation for six CPU-minutes, with seeds derived from the commit
@@ -168,14 +167,11 @@ test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture
 # This cluster has no node, so its pods do not run.
-test-kubernetes = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$($(KUBERNETES))" && export TORII_CLUSTER_PROGRAMS && \
+test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
 	$(TEST) -p torii-kube --profile ci -E 'binary(real)'
-# The test node runs pods as processes. After a failure, the logs are in target/cluster. Only the
-# `conformance` scenario needs Go.
+# After a failure, the logs are in target/cluster.
 SCENARIOS ?= $(SCENES)
-test-helm = $(BUILD) -p torii-kube && \
-	programs="$$($(KUBERNETES) $(if $(filter conformance,$(or $(SCENARIOS),conformance)),--conformance))" && \
-	chaos/kubernetes/run "$$programs" $(OUT)/debug $(SCENARIOS)
+test-kubernetes = $(BUILD) -p torii-kube && chaos/kubernetes/run $(OUT)/debug $(SCENARIOS)
 
 # The limit is CPU time, so a busy host completes as many runs as an idle one. The first seed is
 # derived from the committed tree, so a failure is reproducible. Building like `make test` reuses its
@@ -192,16 +188,15 @@ bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
-bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && programs="$$($(KUBERNETES))" && \
-	chaos/kubernetes/bench "$$programs" $(OUT)/release target/bench/cluster.json
+bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
 bench-compare = chaos/bench/compare $(OLD)
 
 # Earlier target names, kept for external scripts.
-.PHONY: bench-cluster bench-names chaos-processes cluster fix metrics mutants test-hostile
+.PHONY: bench-cluster bench-names chaos-processes cluster fix metrics mutants test-helm test-hostile
 bench-cluster: bench-kubernetes
 bench-names: bench-dns
 chaos-processes: chaos-system
-cluster: test-helm
+cluster test-helm: test-kubernetes
 fix: fmt
 metrics: docs
 mutants: chaos-mutants

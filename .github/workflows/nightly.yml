@@ -21,7 +21,7 @@ jobs:
           - test-clients
           - test-complexity
           - test-conformance
-          - test-helm
+          - test-kubernetes
           - test-load
           - test-openapi EXAMPLES=50
           - test-security
@@ -34,7 +34,7 @@ jobs:
         with:
           # The Helm upgrade test installs the chart from an older commit first.
           fetch-depth: 0
-      # For h2spec and the workloads of the Gateway API conformance suite.
+      # For h2spec.
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
@@ -44,3 +44,8 @@ jobs:
       - run: .ci/dependencies restore
       # Some tests need root to set up their networks.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 make ${{ matrix.target }}
+      - uses: actions/upload-artifact@v4
+        if: ${{ failure() && matrix.target == 'test-kubernetes' }}
+        with:
+          name: cluster-logs
+          path: target/cluster

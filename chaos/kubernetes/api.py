@@ -4,6 +4,7 @@ import http.client
 import json
 import ssl
 import threading
+import time
 
 import observations
 
@@ -14,8 +15,6 @@ class ApiError(Exception):
     def __init__(self, code, message):
         super().__init__(f"{code}: {message}")
         self.code = code
-        # Conflicts, and errors from a starting or overloaded API server, can be retried.
-        self.is_transient = code in (409, 429) or code >= 500 or "not yet ready" in message
 
 
 class ApiClient:
@@ -69,7 +68,8 @@ class ApiClient:
         connection = self.connect()
         try:
             connection.timeout = 300
-            connection.request("GET", f"{path}?watch=true&resourceVersion={resource_version}", headers=self.headers)
+            query = f"{'&' if '?' in path else '?'}watch=true&resourceVersion={resource_version}"
+            connection.request("GET", path + query, headers=self.headers)
             response = connection.getresponse()
             if response.status >= 400:
                 raise ApiError(response.status, response.read().decode(errors="replace"))
@@ -109,4 +109,4 @@ class Informer:
                     self.changed.set()
             except (OSError, ApiError):
                 # The API server may be down. Keep the cache and retry.
-                self.changed.wait(0.3)
+                time.sleep(0.3)

@@ -1,9 +1,10 @@
-"""Creates 1,000 MeshGatewayInstances in a hollow namespace, whose pods are reported as running but never started."""
+"""Creates 1,000 MeshGatewayInstances whose pods are simulated."""
 
 import threading
 
 from api import Informer
 from chart import GATEWAY, KUMA_API
+from simulated_node import SimulatedNode
 
 INSTANCE_COUNT = 1000
 # Name of the namespace, the MeshGateway and its service.
@@ -25,8 +26,7 @@ class BulkInstances:
 
     def __init__(self, cluster):
         self.api, self.created, self.changed = cluster.api, 0, threading.Event()
-        cluster.node.hollow_namespaces.add(BULK_NAME)
-        cluster.kubectl(f"create namespace {BULK_NAME}")
+        SimulatedNode(cluster).create_namespace(BULK_NAME)
         cluster.kubectl("apply -f -", GATEWAY.replace("edge-gateway", BULK_NAME))
         self.instances = Informer(self.api, BULK_INSTANCES_PATH, self.changed)
 

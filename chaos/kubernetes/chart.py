@@ -1,21 +1,66 @@
 """Installs the Helm chart and provides the shared fixture: a gateway, its route and a backend application."""
 
+import json
 import pathlib
 
 import observations
 from clients import http_get
+from cluster import REPO_ROOT
+from registry import PUBLIC
 
-OBJECTS = (pathlib.Path(__file__).with_name("objects.yaml")).read_text()
+OBJECTS = pathlib.Path(__file__).with_name("objects.yaml").read_text()
+MESH = pathlib.Path(__file__).with_name("mesh.yaml").read_text()
 INSTANCE, GATEWAY, ROUTE, *APPLICATION = OBJECTS.split("---\n")
 SYSTEM_NAMESPACE = "torii-system"
 KUMA_API = "/apis/kuma.io/v1alpha1"
 INSTANCES_PATH = f"{KUMA_API}/namespaces/default/meshgatewayinstances"
 
 
-def install(cluster, *values, action="install", chart=None):
-    chart = chart or cluster.shared.repo_root / "deploy/helm/torii"
-    settings = [arg for value in values for arg in ("--set", value)]
+def install(cluster, *values, action="install", chart=None, registry=PUBLIC):
+    images = [f"image.repository={registry}/test/torii", f"dataPlane.image.repository={registry}/test/torii-dp"]
+    settings = [arg for value in [*images, *values] for arg in ("--set", value)]
+    chart = chart or REPO_ROOT / "deploy/helm/torii"
     cluster.helm(action, "torii", chart, "--namespace", SYSTEM_NAMESPACE, "--create-namespace", *settings)
+
+
+def remove_installation(cluster):
+    """Removes what `helm uninstall` keeps: the volumes and the CRDs."""
+    cluster.kubectl(f"delete namespace {SYSTEM_NAMESPACE}")
+    cluster.kubectl("delete crds --all")
+
+
+def uninstall_standalone(cluster):
+    """Reverts `install_standalone`."""
+    cluster.kubectl("delete -f -", OBJECTS)
+    cluster.helm("uninstall", "torii", "--namespace", SYSTEM_NAMESPACE)
+    remove_installation(cluster)
+
+
+def apply_when_available(cluster, manifest):
+    """Applies `manifest` as soon as its CRDs and the webhooks are available."""
+    cluster.wait_until(
+        "kubectl apply succeeds", lambda: cluster.kubectl("apply -f -", manifest, check=False).returncode == 0
+    )
+
+
+def load_balancer_address(cluster, namespace, name):
+    service = cluster.api.get(f"/api/v1/namespaces/{namespace}/services/{name}")
+    return service["status"]["loadBalancer"]["ingress"][0]["ip"]
+
+
+def start_client(cluster, namespace, name="client"):
+    """Starts a pod with a sidecar in `namespace`, and returns its container, which has curl and redis-cli."""
+    metadata = {
+        "name": name,
+        "namespace": namespace,
+        "labels": {"app": name, "kuma.io/sidecar-injection": "enabled"},
+        "annotations": {"kuma.io/sidecar-drain-time": "1s"},
+    }
+    container = {"name": "client", "image": f"{PUBLIC}/test/tools:1", "command": ["sleep", "infinity"]}
+    spec = {"containers": [container], "terminationGracePeriodSeconds": 1}
+    apply_when_available(cluster, json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
+    cluster.wait_until(f"pod {namespace}/{name} is ready", lambda: is_pod_ready(cluster, name, namespace))
+    return cluster.node.pod(namespace, name).container("client")
 
 
 def is_pod_ready(cluster, pod, namespace=SYSTEM_NAMESPACE):
@@ -28,13 +73,10 @@ def torii(cluster, arguments, container="global", pod="torii-control-plane-0"):
     return cluster.node.pod(SYSTEM_NAMESPACE, pod).container(container).exec(["torii", *arguments.split()])
 
 
-def install_standalone(cluster, chart=None):
-    install(cluster, "mode=standalone", chart=chart)
+def install_standalone(cluster, *values, **options):
+    install(cluster, "mode=standalone", *values, **options)
     cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
-    # The CRDs and the webhook become available shortly after the pod is ready.
-    cluster.wait_until(
-        "kubectl apply succeeds", lambda: cluster.kubectl("apply -f -", OBJECTS, check=False).returncode == 0
-    )
+    apply_when_available(cluster, f"{MESH}---\n{OBJECTS}")
     cluster.wait_until("the gateway responds", lambda: http_get(gateway_address(cluster)) == "first")
 
 

@@ -1,5 +1,6 @@
-"""HTTP clients that send requests to a gateway."""
+"""HTTP clients outside the cluster and in pods."""
 
+import http.client
 import threading
 import time
 import urllib.error
@@ -8,17 +9,35 @@ import urllib.request
 import observations
 from network import url_host
 
+# Ignores the host's HTTP proxy.
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
 
 @observations.recorded
-def http_get(address, path="/", timeout=5, port=8080):
+def http_get(address, path="/", timeout=5, port=8080, host="foo.example.com"):
     """Returns the response body, the status code of an HTTP error, or a description of a connection error."""
-    request = urllib.request.Request(f"http://{url_host(address)}:{port}{path}", headers={"Host": "foo.example.com"})
+    request = urllib.request.Request(f"http://{url_host(address)}:{port}{path}", headers={"Host": host})
     try:
-        return urllib.request.urlopen(request, timeout=timeout).read().decode().strip()
+        return OPENER.open(request, timeout=timeout).read().decode().strip()
     except urllib.error.HTTPError as error:
         return str(error.code)
-    except OSError as error:
+    except (OSError, http.client.HTTPException) as error:
         return f"no response: {error}"
+
+
+@observations.recorded
+def curl(container, *urls):
+    """Requests each URL from `container` on a new connection, and returns the results like `http_get`, as a list.
+
+    The result of a connection error is `curl` and its exit code.
+    """
+    script = """for url; do curl --silent --globoff --max-time 5 --write-out "\\n%{http_code} %{exitcode}" "$url"; printf "\\0"; done"""
+    results = []
+    for output in container.exec(["sh", "-c", script, "sh", *urls]).split("\0")[:-1]:
+        body, _, codes = output.rpartition("\n")
+        status, exit_code = codes.split()
+        results.append(f"curl {exit_code}" if exit_code != "0" else body.strip() if status == "200" else status)
+    return results
 
 
 class BackgroundTraffic:

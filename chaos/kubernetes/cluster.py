@@ -1,112 +1,112 @@
-"""Single-node test clusters on a shared network.
+"""Single-node Kubernetes clusters that run unmodified programs, connected by a router."""
 
-Each cluster runs unmodified etcd, kube-apiserver and kube-controller-manager, and the process-based node in `node.py`.
-"""
-
+import contextlib
+import hashlib
 import inspect
 import os
 import pathlib
 import shutil
 import subprocess
 import sys
-import tempfile
-import threading
 import time
 
 import observations
+import registry
 from api import ApiClient, ApiError
-from container import ExecError
-from network import Ipv4Network, url_host
-from node import Node
+from cloud import Cloud
+from network import Ipv4Network, start_router, url_host
+from node import NODE_NAME, Node
+from pod import ExecError
 
-WAIT_TIMEOUT_SECONDS = 180
+TEST_DIR = pathlib.Path(__file__).resolve().parent
+REPO_ROOT = TEST_DIR.parents[1]
+ENVOY = pathlib.Path(os.environ.get("TORII_ENVOY") or REPO_ROOT / ".envoy/bin/envoy").absolute()
+WAIT_TIMEOUT_SECONDS = 300
 
 
-def find_envoy(repo_root):
-    """Returns the path of the Envoy binary, bypassing the wrapper script that its Python package installs."""
-    envoy = pathlib.Path(os.environ.get("TORII_ENVOY") or repo_root / ".envoy/bin/envoy")
-    if envoy.read_bytes()[:2] == b"#!":
-        envoy = next(envoy.parents[1].glob("lib/python*/site-packages/envoy/_bin/envoy"))
-    return envoy
+def prepare(bin_dir):
+    """Installs the programs, builds the images with the binaries in `bin_dir`, and passes both on in the environment."""
+    if "TORII_CLUSTER_IMAGES" in os.environ:
+        return
+    check = subprocess.run([TEST_DIR / "isolate", "--check"], stdout=subprocess.PIPE, text=True)
+    if check.returncode:
+        sys.exit(f"this host cannot run a Kubernetes node, which needs {check.stdout.strip()}")
+    start, bin_dir = time.monotonic(), pathlib.Path(bin_dir).resolve()
+    install = lambda *args: subprocess.check_output([TEST_DIR / "install", *args], text=True).strip()
+    kubernetes, node = install(), install("--node")
+    script_hash = hashlib.sha256((REPO_ROOT / "deploy/container/build.sh").read_bytes()).hexdigest()[:12]
+    os.environ.update(
+        PATH=f"{kubernetes}:{node}:{os.environ['PATH']}",
+        BASE_LAYER=str(pathlib.Path(node).parent / f"base-{script_hash}.tar"),
+        TORII_CLUSTER_IMAGES=str(bin_dir / "images"),
+    )
+    subprocess.run([TEST_DIR / "build-images", bin_dir, ENVOY, bin_dir / "images"], check=True)
+    print(f"the programs and images are ready: {time.monotonic() - start:.0f} s", flush=True)
+
+
+def enter_namespaces():
+    """Replaces this process with the same command in `isolate`. Returns only in that command."""
+    if "TORII_CLUSTER_DIR" not in os.environ:
+        os.execv(TEST_DIR / "isolate", [TEST_DIR / "isolate", sys.executable, *sys.argv])
 
 
 class Clusters:
-    """Starts and stops clusters, and owns the temporary directory and the binaries that they share."""
+    """Starts clusters and the router and registries that they share. `isolate` removes all of them on exit."""
 
-    def __init__(self, programs, bin_dir, repo_root):
-        self.programs, self.repo_root = pathlib.Path(programs), repo_root
-        self.dir = pathlib.Path(tempfile.mkdtemp(prefix="torii-cluster-"))
-        self.dir.chmod(0o755)
-        self.images = self.dir / "programs"
-        self.images.mkdir()
-        # Only the `conformance` scenario needs these.
-        conformance_programs = filter(pathlib.Path.exists, [self.programs / "echo-basic", self.programs / "coredns"])
-        for program in (
-            bin_dir / "torii",
-            bin_dir / "torii-kube",
-            find_envoy(repo_root),
-            *conformance_programs,
-            *repo_root.glob("chaos/kubernetes/images/*"),
-        ):
-            shutil.copy(program, self.images / program.name)
+    def __init__(self):
+        self.dir = pathlib.Path(os.environ["TORII_CLUSTER_DIR"])
+        self.images = pathlib.Path(os.environ["TORII_CLUSTER_IMAGES"])
         self.running = []
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        for setting in ("ipv4/ip_forward", "ipv6/conf/all/forwarding"):
-            pathlib.Path("/proc/sys/net", setting).write_text("1")
+        start_router()
+        registry.start(self.images, self.dir)
 
     def start(self, api_server_flags=(), network_type=Ipv4Network):
-        self.running.append(Cluster(self, network_type(len(self.running)), api_server_flags))
-        return self.running[-1]
+        cluster = Cluster(self, network_type(len(self.running)))
+        self.running.append(cluster)
+        cluster.start(api_server_flags)
+        return cluster
 
     def save_logs(self, name):
         """Copies all logs to `target/cluster/<name>` and returns that directory."""
-        log_dir = self.repo_root / "target/cluster" / name
+        log_dir = REPO_ROOT / "target/cluster" / name
         shutil.rmtree(log_dir, ignore_errors=True)
-        for log in self.dir.rglob("*.log"):
-            destination = log_dir / log.relative_to(self.dir)
-            destination.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(log, destination)
+        for pattern in ("*.log", "cluster*/*.log", "cluster*/log/pods/*/*/*.log"):
+            for log in self.dir.glob(pattern):
+                destination = log_dir / log.relative_to(self.dir)
+                destination.parent.mkdir(parents=True, exist_ok=True)
+                # The kubelet deletes the logs of old containers at any time.
+                with contextlib.suppress(FileNotFoundError):
+                    shutil.copy(log, destination)
         return log_dir
-
-    def stop(self):
-        for cluster in self.running:
-            cluster.stop()
-        shutil.rmtree(self.dir, ignore_errors=True)
 
 
 class Cluster:
-    def __init__(self, shared, network, api_server_flags):
-        self.shared, self.network, self.programs = shared, network, shared.programs
+    def __init__(self, shared, network):
+        self.shared, self.network = shared, network
         self.dir = shared.dir / network.name
         self.dir.mkdir()
-        # A high GOGC trades memory for CPU time, which is scarcer here.
-        self.env = {**os.environ, "KUBECONFIG": str(self.dir / "kubeconfig"), "HOME": str(self.dir), "GOGC": "400"}
+        # A high GOGC trades memory for CPU time, which is scarcer here. Requests must not use the host's HTTP proxy.
+        self.env = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
+        self.env |= {"KUBECONFIG": str(self.dir / "kubeconfig"), "HOME": str(self.dir), "GOGC": "400"}
         self.processes = {}
-        # A bridge without a fixed MAC address borrows one from a pod's interface and changes it when that pod is
-        # deleted. The bridge is then unreachable for several seconds.
-        commands = [
-            f"link add {network.name} address 02:00:00:00:00:{network.index:02x} type bridge",
-            f"link set {network.name} up",
-        ]
-        for family in network.families():
-            commands += [
-                f"addr add {family.interface_address(family.node_ip)} dev {family.name}",
-                f"route add {family.service_cidr} dev {family.name}",
-                f"route add {family.load_balancer_cidr} dev {family.name}",
-            ]
-        for command in commands:
-            subprocess.run(["ip", *command.split()], check=True)
+
+    def start(self, api_server_flags):
+        self.node = Node(self)
         self.start_control_plane(api_server_flags)
-        self.api = ApiClient(network.node_ip, "test", self.dir / "apiserver.crt")
-        self.node = Node(self.api, self.dir, shared.images, network)
-        self.thread = threading.Thread(target=self.node.run)
-        self.thread.start()
+        self.node.start()
+        Cloud(self.api, self.network, self.dir)
+        self.wait_until(
+            "the node is ready",
+            lambda: (
+                self.condition(f"/api/v1/nodes/{NODE_NAME}", "Ready")[0] == "True"
+                and self.api.get("/api/v1/namespaces/default/serviceaccounts/default")
+            ),
+        )
 
     def spawn(self, program, *flags):
         with open(self.dir / f"{program}.log", "ab") as log:
-            self.processes[program] = subprocess.Popen(
-                [self.programs / program, *flags], cwd=self.dir, env=self.env, stdout=log, stderr=log
-            )
+            command = self.node.command(program, *flags)
+            self.processes[program] = subprocess.Popen(command, env=self.env, stdout=log, stderr=log)
 
     def start_control_plane(self, api_server_flags):
         generate_key = [
@@ -154,21 +154,24 @@ class Cluster:
             "--service-account-key-file=accounts.crt",
             "--service-account-signing-key-file=accounts.key",
             "--allow-privileged",
+            "--kubelet-preferred-address-types=InternalIP",
+            # These place the pods of a namespace on the simulated node.
+            "--enable-admission-plugins=PodNodeSelector,PodTolerationRestriction",
             *api_server_flags,
         ]
         self.start_api_server()
-        # The long grace period keeps the node from being marked unhealthy. After an API server outage, the controller
-        # manager could see the stale heartbeat before the node sends a new one, and would briefly remove all pods from
-        # their Services.
+        self.api = ApiClient(node_ip, "test", self.dir / "apiserver.crt")
+        common_flags = ["--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0"]
+        common_flags += ["--kube-api-qps=500", "--kube-api-burst=1000"]
+        self.spawn("kube-scheduler", *common_flags)
+        # The long grace period keeps the nodes from being marked unhealthy. The simulated node sends no heartbeats, and
+        # after an API server outage the controller manager could see a stale one before the kubelet renews it.
         self.spawn(
             "kube-controller-manager",
-            "--kubeconfig=kubeconfig",
+            *common_flags,
             "--service-account-private-key-file=accounts.key",
             "--root-ca-file=apiserver.crt",
-            "--leader-elect=false",
-            "--secure-port=0",
-            "--kube-api-qps=500",
-            "--kube-api-burst=1000",
+            "--flex-volume-plugin-dir=/run/flex",
             "--horizontal-pod-autoscaler-sync-period=1s",
             "--node-monitor-grace-period=1h",
         )
@@ -184,11 +187,11 @@ class Cluster:
         self.processes["kube-apiserver"].wait()
 
     def helm(self, *args):
-        return self.run_command([self.programs / "helm", *args])
+        return self.run_command(["helm", *args])
 
     def kubectl(self, arguments, stdin="", check=True):
         args = arguments if isinstance(arguments, list) else arguments.split()
-        return self.run_command([self.programs / "kubectl", *args], stdin, check)
+        return self.run_command(["kubectl", *args], stdin, check)
 
     def run_command(self, command, stdin="", check=True):
         # Without a timeout, `kubectl delete` blocks forever on an object that is never removed.
@@ -217,8 +220,8 @@ class Cluster:
                 return condition["status"], condition.get("reason"), condition.get("message")
         return None, None, None
 
-    def wait_until(self, description, predicate, interval=0.1):
-        """Polls `predicate` until it is true. On timeout, prints diagnostics and raises `AssertionError`."""
+    def wait_until(self, description, predicate, interval=0.3, quiet=False):
+        """Polls `predicate` until it is true. On timeout, raises `AssertionError`."""
         start = time.monotonic()
         while True:
             observations.clear()
@@ -231,7 +234,6 @@ class Cluster:
                 last_result = f"{type(error).__name__}: {error}"
             if time.monotonic() - start > WAIT_TIMEOUT_SECONDS:
                 observed = observations.format_lines()
-                self.print_diagnostics()
                 source = inspect.getsource(predicate).strip()
                 raise AssertionError(
                     "\n".join(
@@ -243,25 +245,21 @@ class Cluster:
                         ]
                     )
                 )
-            time.sleep(interval)
-        print(f"  {description}: {time.monotonic() - start:.1f} s", flush=True)
+            # Slow checks, such as `kubectl exec`, must leave CPU time for what they are waiting for.
+            time.sleep(max(interval, min((time.monotonic() - start) / 10, 2)) if interval else 0.001)
+        if not quiet:
+            print(f"  {description}: {time.monotonic() - start:.1f} s", flush=True)
 
     def print_diagnostics(self):
-        """Prints the cluster's objects and events, and the tail of every log."""
+        """Prints the cluster's objects and warnings, and the tail of the logs of its pods."""
         for command in (
             "get pods,services -A -o wide",
-            "get events -A",
-            "get meshgatewayinstances,meshgateways,meshgatewayroutes -A -o yaml",
+            "get events -A --field-selector=type=Warning",
+            "get meshgatewayinstances,meshgateways,meshgatewayroutes -A",
         ):
-            print(self.kubectl(command, check=False).stdout[-6000:], file=sys.stderr)
-        for log in sorted(self.dir.glob("*.log")) + sorted(self.dir.glob("pods/*/*.log")):
-            lines = log.read_text(errors="replace").splitlines()[-12:]
-            print(f"--- {log.relative_to(self.dir)}", *lines, sep="\n", file=sys.stderr)
-
-    def stop(self):
-        self.node.stopping.set()
-        self.node.changed.set()
-        self.thread.join()
-        for process in self.processes.values():
-            process.kill()
-            process.wait()
+            print(self.kubectl(f"{command} --request-timeout=20s", check=False).stdout[-6000:], file=sys.stderr)
+        exited = [self.dir / f"{name}.log" for name, process in self.processes.items() if process.poll() is not None]
+        for log in exited + sorted(self.dir.glob("log/pods/*/*/*.log")):
+            with contextlib.suppress(FileNotFoundError):
+                lines = log.read_text(errors="replace").splitlines()[-4:]
+                print(f"--- {log.relative_to(self.dir)}", *lines, sep="\n", file=sys.stderr)

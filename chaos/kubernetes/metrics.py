@@ -45,7 +45,7 @@ class MetricsAdapter:
             def log_message(self, *_):
                 pass
 
-        self.server = HttpServer((cluster.network.node_ip, self.port), Handler)
+        self.server = HttpServer((cluster.network.router_ip, self.port), Handler)
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(cluster.dir / "apiserver.crt", cluster.dir / "apiserver.key")
         self.server.socket = tls.wrap_socket(self.server.socket, server_side=True)
@@ -55,7 +55,7 @@ class MetricsAdapter:
             "apiVersion": "v1",
             "kind": "Service",
             "metadata": {"name": "metrics", "namespace": "default"},
-            "spec": {"type": "ExternalName", "externalName": cluster.network.node_ip},
+            "spec": {"type": "ExternalName", "externalName": cluster.network.router_ip},
         }
         service_ref = {"name": "metrics", "namespace": "default", "port": self.port}
         api_service = {

@@ -1,52 +1,68 @@
-"""Address plans for IPv4, IPv6 and dual-stack test clusters."""
+"""Address plans for IPv4, IPv6 and dual-stack test clusters, and the router between the clusters.
+
+The tests run in the router's network namespace. Each node has its own, with one link to the router.
+"""
 
 import http.server
+import pathlib
 import socket
+import subprocess
+
+# The tests reach every address. A cluster reaches only the load balancers of the other clusters.
+FORWARDING_RULES = """table inet router {
+  chain forward {
+    type filter hook forward priority 0; policy drop;
+    ct state established,related accept
+    ip daddr 10.200.0.0/13 accept
+    ip6 daddr fd00:200::/28 accept
+    reject
+  }
+}"""
+# A packet that still has a Service address matched no rule of kube-proxy, possibly during an update. Forwarding it would
+# record the connection as one without NAT, and its retransmissions would be lost as well.
+NODE_RULES = """table {0.nft_family} untranslated {{
+  chain forward {{
+    type filter hook forward priority 10
+    {0.nft_family} daddr {{ {0.service_cidr}, {0.load_balancer_cidr} }} counter drop
+  }}
+}}"""
 
 
 class Ipv4Network:
     """The addresses of an IPv4-only cluster. Clusters with different indexes do not overlap."""
 
     # The address family as nftables and Kubernetes spell it.
-    nft_family, ip_family = "ip", "IPv4"
+    nft_family, ip_family, prefix_length = "ip", "IPv4", 16
 
     def __init__(self, index):
-        self.index, self.name, self.node_ip = index, f"cluster{index}", f"10.{40 + index}.0.1"
-        self.service_cidr, self.load_balancer_cidr = f"10.{100 + index}.0.0/16", f"10.{200 + index}.0.0/16"
+        self.index, self.name = index, f"cluster{index}"
+        self.router_ip, self.node_ip = self.address(40, 1), self.address(40, 2)
+        self.pod_cidr, self.service_cidr, self.load_balancer_cidr = map(self.cidr, (50, 100, 200))
+
+    def address(self, block, number):
+        return f"10.{block + self.index}.{number // 256}.{number % 256}"
+
+    def cidr(self, block):
+        return f"{self.address(block, 0)}/{self.prefix_length}"
 
     def families(self):
         """Returns one network per IP family, the primary family first."""
         return [self]
 
-    def pod_ip(self, number):
-        return f"10.{40 + self.index}.{number // 250}.{number % 250 + 2}"
+    def simulated_pod_ip(self, number):
+        return self.address(60, number)
 
     def load_balancer_ip(self, number):
-        return f"10.{200 + self.index}.{number // 250}.{number % 250 + 1}"
-
-    def interface_address(self, address):
-        """Formats an address of this network for `ip addr add`."""
-        return f"{address}/16"
+        return self.address(200, number)
 
 
 class Ipv6Network(Ipv4Network):
     """The addresses of an IPv6-only cluster."""
 
-    nft_family, ip_family = "ip6", "IPv6"
+    nft_family, ip_family, prefix_length = "ip6", "IPv6", 112
 
-    def __init__(self, index):
-        self.index, self.name, self.node_ip = index, f"cluster{index}", f"fd00:{40 + index}::1"
-        self.service_cidr, self.load_balancer_cidr = f"fd00:{100 + index}::/112", f"fd00:{200 + index}::/112"
-
-    def pod_ip(self, number):
-        return f"fd00:{40 + self.index}::{number + 2:x}"
-
-    def load_balancer_ip(self, number):
-        return f"fd00:{200 + self.index}::{number + 1:x}"
-
-    def interface_address(self, address):
-        # Without `nodad`, the address is unusable until duplicate address detection completes.
-        return f"{address}/64 nodad"
+    def address(self, block, number):
+        return f"fd00:{block + self.index}::" + (f"{number:x}" if number else "")
 
 
 class DualStackNetwork(Ipv4Network):
@@ -56,13 +72,40 @@ class DualStackNetwork(Ipv4Network):
         return [self, Ipv6Network(self.index)]
 
 
+# With duplicate address detection, a new IPv6 address is unusable for a second or two.
+SYSCTLS = {"ipv4/ip_forward": 1, "ipv6/conf/all/forwarding": 1, "ipv6/conf/default/accept_dad": 0}
+
+
+def start_router():
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    for name, value in SYSCTLS.items():
+        pathlib.Path("/proc/sys/net", name).write_text(str(value))
+    subprocess.run(["nft", "-f", "-"], input=FORWARDING_RULES, text=True, check=True)
+
+
+def connect(network, pid):
+    """Links the network namespace of the process `pid` to the router."""
+    in_node = ["nsenter", f"--target={pid}", "--net"]
+    # Without the bridge settings, replies between pods would bypass kube-proxy's NAT.
+    for name, value in {**SYSCTLS, "bridge/bridge-nf-call-iptables": 1, "bridge/bridge-nf-call-ip6tables": 1}.items():
+        subprocess.run([*in_node, "sh", "-c", f"echo {value} >/proc/sys/net/{name}"], check=True)
+    router = [f"link add {network.name} type veth peer name eth0 netns {pid}", f"link set {network.name} up"]
+    node = ["link set lo up", "link set eth0 up"]
+    for family in network.families():
+        router.append(f"address add {family.router_ip}/{family.prefix_length} dev {network.name}")
+        for cidr in (family.pod_cidr, family.service_cidr, family.load_balancer_cidr):
+            router.append(f"route add {cidr} via {family.node_ip}")
+        node.append(f"address add {family.node_ip}/{family.prefix_length} dev eth0")
+        node.append(f"route add default via {family.router_ip}")
+        subprocess.run([*in_node, "nft", "-f", "-"], input=NODE_RULES.format(family), text=True, check=True)
+    for prefix, commands in (([], router), (in_node, node)):
+        for command in commands:
+            subprocess.run([*prefix, "ip", *command.split()], check=True)
+
+
 def url_host(address):
     """Formats an IP address as the host of a URL."""
     return f"[{address}]" if ":" in address else address
-
-
-def socket_family(address):
-    return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
 class HttpServer(http.server.ThreadingHTTPServer):
@@ -71,5 +114,5 @@ class HttpServer(http.server.ThreadingHTTPServer):
     daemon_threads = True
 
     def __init__(self, address, handler):
-        self.address_family = socket_family(address[0])
+        self.address_family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
         super().__init__(address, handler)

@@ -1,141 +1,151 @@
-"""A Kubernetes node for tests that runs pods as processes. It also acts as scheduler, kube-proxy and load balancer.
+"""A Kubernetes node: kubelet, containerd, runc, a CNI bridge, kube-proxy and CoreDNS, in their own namespaces."""
 
-No images are pulled. Every container has the host's binaries plus `torii`, `torii-kube`, `envoy`, `echo-basic` and
-`coredns`. A container without a command runs the binary that has the name of its image.
-"""
+import json
+import pathlib
+import subprocess
 
-import itertools
-import threading
-import time
-import traceback
-
-from api import ApiError, Informer
-from logs import LogServer
+import network
+import registry
 from pod import Pod
-from services import ServiceProxy
 
 NODE_NAME = "node"
+# The kubelet and containerd write to fixed paths in these directories, whatever their flags say.
+SETUP_SCRIPT = f"""
+hostname {NODE_NAME}
+mkdir lib log
+mount --bind lib /var/lib
+mount --bind log /var/log
+mount --bind node-hosts /etc/hosts
+mount -t tmpfs tmpfs /run
+mount --make-rshared /
+echo ready
+exec sleep infinity
+"""
+CONTAINERD_CONFIG = """
+version = 2
+[plugins."io.containerd.internal.v1.opt"]
+  path = "/run/containerd-opt"
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = "{registry}/test/pause:1"
+  # Lowering the score needs CAP_SYS_RESOURCE.
+  restrict_oom_score_adj = true
+  disable_apparmor = true
+  disable_hugetlb_controller = true
+  cni = {{ bin_dir = "/usr/lib/cni", conf_dir = "{dir}/cni" }}
+  registry = {{ config_path = "{dir}/registries" }}
+"""
+# As in kubeadm's Corefile, but other names do not exist instead of being forwarded.
+COREFILE = """
+. {{
+    bind {address}
+    errors
+    kubernetes cluster.local in-addr.arpa ip6.arpa {{
+        kubeconfig {dir}/kubeconfig test
+        pods insecure
+    }}
+}}
+"""
 
 
 class Node:
-    def __init__(self, api, directory, programs, network):
-        self.api, self.dir, self.programs, self.network = api, directory, programs, network
-        self.pods, self.pod_numbers = {}, itertools.count(10)
-        # Pods in these namespaces are reported as running but never started, so thousands of them are cheap.
-        self.hollow_namespaces = set()
-        self.changed, self.stopping = threading.Event(), threading.Event()
-        self.pod_informer = Informer(api, "/api/v1/pods", self.changed)
-        self.services = ServiceProxy(api, network, self.changed)
-        self.logs = LogServer(self)
+    def __init__(self, cluster):
+        """Creates the node's namespaces. `start` starts its daemons."""
+        self.cluster, self.dir, self.network = cluster, cluster.dir, cluster.network
+        self.write("node-hosts", f"127.0.0.1 localhost\n{self.network.router_ip} {' '.join(registry.PORTS)}\n")
+        command = ["unshare", "--net", "--mount", "--uts", "sh", "-ec", SETUP_SCRIPT]
+        self.namespaces = subprocess.Popen(command, cwd=self.dir, stdout=subprocess.PIPE)
+        assert self.namespaces.stdout.readline(), "failed to create the node's namespaces"
+        network.connect(self.network, self.namespaces.pid)
 
-    def register(self):
-        node = {
-            "apiVersion": "v1",
-            "kind": "Node",
-            "metadata": {"name": NODE_NAME, "labels": {"kubernetes.io/hostname": NODE_NAME}},
+    def command(self, *args):
+        """Returns a command line that runs `args` on the node, in the cluster's directory."""
+        return ["nsenter", f"--target={self.namespaces.pid}", "--net", "--mount", "--uts", "--wd", *args]
+
+    def start(self):
+        self.start_containerd()
+        self.start_kubelet()
+        self.start_kube_proxy()
+        self.write("Corefile", COREFILE.format(address=self.network.node_ip, dir=self.dir))
+        self.cluster.spawn("coredns", "-conf=Corefile")
+
+    def start_containerd(self):
+        for name, port in registry.PORTS.items():
+            self.write(f"registries/{name}/hosts.toml", f'[host."http://{name}:{port}"]\n')
+        ranges = [[{"subnet": family.pod_cidr}] for family in self.network.families()]
+        bridge = {
+            "type": "bridge",
+            "isDefaultGateway": True,
+            "hairpinMode": True,
+            "ipam": {"type": "host-local", "ranges": ranges},
         }
-        self.api.request("POST", "/api/v1/nodes", node)
-        self.report_status()
+        self.write("cni/bridge.conflist", json.dumps({"cniVersion": "1.0.0", "name": "pods", "plugins": [bridge]}))
+        # A bridge without a fixed MAC address borrows one from a pod's interface and changes it when that pod is
+        # deleted. The node is then unreachable for several seconds.
+        self.cluster.run_command(self.command(*"ip link add cni0 address 02:00:00:00:00:01 type bridge".split()))
+        self.write("containerd.toml", CONTAINERD_CONFIG.format(registry=registry.PUBLIC, dir=self.dir))
+        self.cluster.spawn("containerd", "--config=containerd.toml")
+        self.cluster.wait_until("containerd is ready", lambda: self.ctr("version", check=False).returncode == 0)
 
-    def report_status(self):
-        ready = {
-            "type": "Ready",
-            "status": "True",
-            "reason": "KubeletReady",
-            "message": "",
-            "lastHeartbeatTime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+    def start_kubelet(self):
+        root = pathlib.Path("/sys/fs/cgroup")
+        for hierarchy in [root] if (root / "cgroup.controllers").exists() else root.iterdir():
+            (hierarchy / self.network.name).mkdir()
+        self.write("resolv.conf", f"nameserver {self.network.node_ip}\n")
+        config = {
+            "apiVersion": "kubelet.config.k8s.io/v1beta1",
+            "kind": "KubeletConfiguration",
+            "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
+            "authorization": {"mode": "AlwaysAllow"},
+            "address": self.network.node_ip,
+            "clusterDNS": [self.network.node_ip],
+            "clusterDomain": "cluster.local",
+            "resolvConf": str(self.dir / "resolv.conf"),
+            "volumePluginDir": "/run/flex",
+            "cgroupRoot": f"/{self.network.name}",
+            "failCgroupV1": False,
+            "failSwapOn": False,
+            "oomScoreAdj": 0,
+            # The host's disk and memory are shared with other work, which must not cause evictions.
+            "imageGCHighThresholdPercent": 100,
+            "evictionHard": {"memory.available": "0%"},
+            "localStorageCapacityIsolation": False,
+            "registryPullQPS": 0,
+            # By default, a changed Secret takes up to 90 s to reach a pod, and a restart up to five minutes.
+            "syncFrequency": "10s",
+            "featureGates": {"KubeletCrashLoopBackOffMax": True},
+            "crashLoopBackOff": {"maxContainerRestartPeriod": "3s"},
         }
-        addresses = [{"type": "InternalIP", "address": self.network.node_ip}]
-        status = {
-            "conditions": [ready],
-            "addresses": addresses,
-            "daemonEndpoints": {"kubeletEndpoint": {"Port": self.logs.port}},
-        }
-        self.api.merge_patch(f"/api/v1/nodes/{NODE_NAME}/status", {"status": status})
+        self.write("kubelet.json", json.dumps(config))
+        addresses = ",".join(family.node_ip for family in self.network.families())
+        self.cluster.spawn("kubelet", "--config=kubelet.json", "--kubeconfig=kubeconfig", f"--node-ip={addresses}")
 
-    def run(self):
-        """Reconciles pods and Services until `stopping` is set, then kills all pods."""
-        self.register()
-        last_heartbeat = time.monotonic()
-        while not self.stopping.is_set():
-            self.changed.wait(2)
-            self.changed.clear()
-            try:
-                self.reconcile()
-                if time.monotonic() - last_heartbeat > 10:
-                    self.report_status()
-                    last_heartbeat = time.monotonic()
-            except (OSError, ApiError):
-                # The API server may be down. Keep the pods running and retry.
-                time.sleep(0.2)
-                self.changed.set()
-            except Exception:
-                traceback.print_exc()
-        for pod in self.pods.values():
-            pod.kill()
+    def start_kube_proxy(self):
+        self.cluster.spawn(
+            "kube-proxy",
+            "--kubeconfig=kubeconfig",
+            f"--cluster-cidr={','.join(family.pod_cidr for family in self.network.families())}",
+            "--oom-score-adj=0",
+            # The conntrack settings apply to the whole host.
+            "--conntrack-max-per-core=0",
+            "--conntrack-tcp-timeout-established=0",
+            "--conntrack-tcp-timeout-close-wait=0",
+        )
 
-    def reconcile(self):
-        if self.pod_informer.cache is None:
-            return
-        bound = {}
-        for pod in self.pod_informer.all():
-            meta = pod["metadata"]
-            if "nodeName" not in pod["spec"]:
-                if "deletionTimestamp" not in meta:
-                    self.bind(meta)
-                continue
-            bound[meta["uid"]] = pod
-            if meta["namespace"] in self.hollow_namespaces:
-                self.reconcile_hollow_pod(pod)
-            elif meta["uid"] not in self.pods:
-                new_pod = Pod(self, pod, self.allocate_pod_ips())
-                self.pods[meta["uid"]] = new_pod
-                threading.Thread(target=new_pod.run, daemon=True).start()
-            else:
-                self.pods[meta["uid"]].update(pod)
-        for uid in self.pods.keys() - bound.keys():
-            # The pod was force-deleted.
-            self.pods.pop(uid).kill()
-        self.services.reconcile(self.hollow_namespaces)
+    def write(self, name, text):
+        (self.dir / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.dir / name).write_text(text)
 
-    def allocate_pod_ips(self):
-        """Returns one unused pod IP per IP family."""
-        number = next(self.pod_numbers)
-        return [network.pod_ip(number) for network in self.network.families()]
-
-    def bind(self, meta):
-        path = f"/api/v1/namespaces/{meta['namespace']}/pods/{meta['name']}/binding"
-        target = {"apiVersion": "v1", "kind": "Node", "name": NODE_NAME}
-        binding = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": meta["name"]}, "target": target}
-        try:
-            self.api.request("POST", path, binding)
-        except ApiError as error:
-            if error.code not in (404, 409):
-                raise
-
-    def reconcile_hollow_pod(self, pod):
-        meta, status = pod["metadata"], pod["status"]
-        path = f"/api/v1/namespaces/{meta['namespace']}/pods/{meta['name']}"
-        if "deletionTimestamp" in meta:
-            self.api.request("DELETE", path, {"gracePeriodSeconds": 0})
-        elif status.get("phase") != "Running":
-            addresses = self.allocate_pod_ips()
-            ready = [{"type": kind, "status": "True"} for kind in ("Initialized", "ContainersReady", "Ready")]
-            self.api.merge_patch(
-                f"{path}/status",
-                {
-                    "status": {
-                        "phase": "Running",
-                        "podIP": addresses[0],
-                        "podIPs": [{"ip": ip} for ip in addresses],
-                        "conditions": ready,
-                    }
-                },
-            )
+    def ctr(self, *args, check=True):
+        return self.cluster.run_command(self.command("ctr", "--namespace=k8s.io", *args), check=check)
 
     def pod(self, namespace, name):
-        """Returns the running pod with this name. Raises `LookupError` if it is absent or terminating."""
-        for pod in list(self.pods.values()):
-            if (pod.meta["namespace"], pod.meta["name"]) == (namespace, name) and not pod.terminating.is_set():
-                return pod
-        raise LookupError(f"pod {namespace}/{name} is not running on this node")
+        """Returns the pod with this name. Raises `LookupError` if it is absent or terminating."""
+        resource = self.cluster.api.get(f"/api/v1/namespaces/{namespace}/pods/{name}")
+        if not resource or "deletionTimestamp" in resource["metadata"]:
+            raise LookupError(f"pod {namespace}/{name} is absent or terminating")
+        return Pod(self, resource)
+
+    def pods(self, namespace, app):
+        """Returns the pods with this `app` label, except those that are terminating."""
+        items = self.cluster.api.get(f"/api/v1/namespaces/{namespace}/pods?labelSelector=app%3D{app}")["items"]
+        return [Pod(self, item) for item in items if "deletionTimestamp" not in item["metadata"]]

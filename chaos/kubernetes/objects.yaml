@@ -71,7 +71,7 @@ spec:
     spec:
       containers:
         - name: app
-          image: demo-app
+          image: registry.example.com/test/tools:1
           command: [torii, demo-app, --address, "[::]:5000", --message, first]
           ports: [{ name: http, containerPort: 5000 }]
           readinessProbe: { httpGet: { port: http }, periodSeconds: 1 }

@@ -10,12 +10,13 @@ OUTAGE_SECONDS = 60
 
 def run(cluster):
     address = gateway_address(cluster)
+    control_plane = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
     route = ROUTE.replace("edge-gateway-route", "after-outage").replace("value: /", "value: /after-outage")
     with BackgroundTraffic(address):
         cluster.stop_api_server()
         time.sleep(OUTAGE_SECONDS / 2)
         # A `torii-kube` that starts during the outage must wait for the API server.
-        cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0").container("kube").crash()
+        control_plane.container("kube").crash()
         time.sleep(OUTAGE_SECONDS / 2)
         cluster.start_api_server()
         cluster.kubectl("apply -f -", route)

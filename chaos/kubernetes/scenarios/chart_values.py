@@ -1,14 +1,17 @@
 """The API server accepts the chart in every mode, and the chart rejects invalid values."""
 
+from chart import remove_installation
+from cluster import REPO_ROOT
 
-def run(clusters):
-    cluster = clusters.start()
+
+def run(cluster):
     cluster.kubectl("create namespace torii-system")
     # The schemas of the Prometheus Operator's kinds are not available, so their fields are not validated.
     for kind in ("ServiceMonitor", "PrometheusRule"):
         cluster.kubectl("create -f -", CRD.replace("KIND", kind).replace("PLURAL", f"{kind.lower()}s"))
     cluster.kubectl("wait --for=condition=Established crd --all")
-    cluster.run_command([clusters.repo_root / "deploy/helm/check", cluster.programs])
+    cluster.run_command([REPO_ROOT / "deploy/helm/check"])
+    remove_installation(cluster)
 
 
 CRD = """

@@ -19,7 +19,7 @@ def run(cluster):
             name = f"step-{number}"
             cluster.kubectl("apply -f -", INSTANCE.replace("  name: edge-gateway", f"  name: {name}"))
             cluster.wait_until(
-                f"step {number + 1} of {len(STEPS)} is done", lambda: cluster.api.get(step.format(name)), interval=0.001
+                f"step {number + 1} of {len(STEPS)} is done", lambda: cluster.api.get(step.format(name)), interval=0
             )
             control_plane.container("kube").crash()
             cluster.wait_until(

@@ -2,8 +2,9 @@
 
 import json
 
-from chart import gateway_address
-from clients import BackgroundTraffic, http_get
+from chart import gateway_address, start_client
+from clients import BackgroundTraffic, curl, http_get
+from network import url_host
 
 SERVICE_PATH = "/api/v1/namespaces/{}/services/{}"
 
@@ -38,10 +39,13 @@ def run(cluster):
         cluster.wait_until("the gateway's Service has two load balancer IPs", lambda: len(external_ips()) == 2)
         for address in [*cluster_ips("default", "edge-gateway"), *external_ips()]:
             cluster.wait_until(f"the gateway responds at {address}", lambda: http_get(address) == "first")
+        client = start_client(cluster, "default")
         for address in cluster_ips("kuma-demo", "demo-app"):
             cluster.wait_until(
-                f"the application responds at {address}", lambda: http_get(address, port=5000) == "first"
+                f"the application responds at {address}",
+                lambda: curl(client, f"http://{url_host(address)}:5000") == ["first"],
             )
+        cluster.kubectl("delete pod client")
         single_stack = {"spec": {"ipFamilyPolicy": "SingleStack"}}
         cluster.kubectl(
             [

@@ -224,9 +224,9 @@ def check_global_outage(cluster):
             and not is_pod_ready(cluster, CONTROL_PLANE_POD)
         ),
     )
-    crash_and_wait(cluster, control_plane.container("zone"))
-    (proxy,) = running_pods(cluster, "default", "edge-gateway")
-    crash_and_wait(cluster, proxy.container(proxy.spec["containers"][0]["name"]))
+    control_plane.container("zone").crash()
+    (proxy,) = cluster.node.pods("default", "edge-gateway")
+    proxy.containers[0].crash()
     cluster.wait_until(
         "a restarted gateway gets its configuration from the zone",
         lambda: http_get(gateway_address(cluster)) == "first",
@@ -239,7 +239,7 @@ def check_ca_rotation(cluster):
     """`torii-kube` keeps working after a rotation replaces the CA that is in its initial context file."""
     torii(cluster, "global ca --rotate")
     # Force new TLS handshakes, because open connections do not verify the certificate again.
-    crash_and_wait(cluster, cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("global"))
+    cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("global").crash()
     assert_new_route_served(cluster, "new-ca", "torii-kube trusts the new CA")
     token_hash = lambda: (
         cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD)
@@ -267,7 +267,7 @@ def check_dataplane_key_rotation(cluster):
         for word in torii_in_zone(cluster, "get secrets").split()
         if word.startswith("dataplane-token-signing-key-default-")
     )
-    proxies = running_pods(cluster, "default", "edge-gateway") + running_pods(cluster, "kuma-demo", "demo-app")
+    proxies = cluster.node.pods("default", "edge-gateway") + cluster.node.pods("kuma-demo", "demo-app")
     torii_in_zone(cluster, "tokens rotate dataplane --mesh default")
     new_serial = int(old_key.rpartition("-")[2]) + 1
     cluster.wait_until(
@@ -275,43 +275,30 @@ def check_dataplane_key_rotation(cluster):
         lambda: [signing_key_serial(pod) for pod in proxies] == [new_serial, new_serial],
     )
     torii_in_zone(cluster, f"delete secret {old_key} --mesh default")
-    crash_and_wait(cluster, cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("zone"))
-    assert_new_route_served(cluster, "new-proxy-key", "both proxies reconnect after the old key is deleted")
+    cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("zone").crash()
+    assert_new_route_served(cluster, "new-proxy-key", "the gateway reconnects after the old key is deleted")
+    cluster.wait_until(
+        "the sidecar reconnects as well",
+        lambda: cluster.api.get(f"{KUMA_API}/meshes/default")["status"]["served"] == "2/2",
+    )
 
 
 def torii_in_zone(cluster, arguments):
     return torii(cluster, f"{arguments} --config-file {DATA_DIR}/zone-default/context.yaml", container="zone")
 
 
-def running_pods(cluster, namespace, app):
-    """Returns the node's `Pod` objects with this `app` label, except those that are terminating."""
-    items = cluster.api.get(f"/api/v1/namespaces/{namespace}/pods?labelSelector=app%3D{app}")["items"]
-    return [
-        cluster.node.pod(namespace, pod["metadata"]["name"])
-        for pod in items
-        if "deletionTimestamp" not in pod["metadata"]
-    ]
-
-
-def crash_and_wait(cluster, container):
-    """Kills a container and waits for it to exit, because it may still respond until then."""
-    before = container.restarts
-    container.crash()
-    cluster.wait_until(f"container {container.name} exits", lambda: container.restarts > before)
-
-
 def signing_key_serial(pod):
     """Returns the serial number of the key that signed the token in the pod's Secret volume."""
     (volume,) = (volume for volume in pod.spec["volumes"] if "secret" in volume)
-    header = (pod.dir / "volumes" / volume["name"] / "token").read_text().partition(".")[0]
+    header = (pod.volumes / "kubernetes.io~secret" / volume["name"] / "token").read_text().partition(".")[0]
     return int(json.loads(base64.urlsafe_b64decode(header + "=="))["kid"])
 
 
 def assert_new_route_served(cluster, name, description):
-    """Creates a route and waits until it responds and both the gateway and the sidecar have ACKed its revision."""
+    """Creates a route and waits until it responds and the gateway has ACKed its revision."""
     cluster.kubectl("apply -f -", ROUTE.replace("edge-gateway-route", name).replace("value: /", f"value: /{name}"))
     served_count = lambda: cluster.api.get(f"{KUMA_API}/meshgatewayroutes/{name}")["status"]["served"]
     cluster.wait_until(
-        description, lambda: http_get(gateway_address(cluster), f"/{name}") == "first" and served_count() == "2/2"
+        description, lambda: http_get(gateway_address(cluster), f"/{name}") == "first" and served_count() == "1/1"
     )
     cluster.kubectl(f"delete meshgatewayroute {name}")

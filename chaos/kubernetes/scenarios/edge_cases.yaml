@@ -26,10 +26,11 @@ metadata:
   namespace: kuma-demo
   annotations: { kuma.io/sidecar-drain-time: 1s }
 spec:
+  terminationGracePeriodSeconds: 1
   initContainers:
-    - { name: init, image: curl, command: [curl, -sf, --retry, "5", --retry-all-errors, "http://demo-app.kuma-demo.svc.5000.mesh"] }
+    - { name: init, image: "registry.example.com/test/tools:1", command: [curl, -sf, --retry, "5", --retry-all-errors, "http://demo-app:5000"] }
   containers:
-    - { name: app, image: sleep, command: [sleep, infinity] }
+    - { name: app, image: "registry.example.com/test/tools:1", command: [sleep, infinity] }
 ---
 # A gateway in a namespace with sidecar injection. Its pod is already a proxy and must not get a sidecar.
 apiVersion: kuma.io/v1alpha1

@@ -29,14 +29,14 @@ def run(cluster):
 
 
 def check_gateway_conditions(cluster):
-    pem = generate_certificate(cluster, "site")
-    cluster.kubectl(f"create secret tls site -n {SYSTEM_NAMESPACE} --cert=site.crt --key=site.key")
+    generate_certificate(cluster, "site")
+    cluster.kubectl(f"create secret generic site -n {SYSTEM_NAMESPACE} --from-file=site.crt --from-file=site.key")
     cluster.kubectl("apply -f -", OBJECTS)
 
     served = lambda: cluster.condition(f"{KUMA_API}/meshgateways/secure", "Served")
     cluster.wait_until(
         "the Served condition reports the wrong Secret type",
-        lambda: served()[1] == "ConfigurationError" and "kubernetes.io/tls" in served()[2],
+        lambda: served()[1] == "ConfigurationError" and "Opaque" in served()[2],
     )
     cluster.wait_until(
         "an Event reports the configuration error", lambda: "ConfigurationError" in event_reasons(cluster, "secure")
@@ -65,14 +65,7 @@ def check_gateway_conditions(cluster):
     )
 
     cluster.kubectl(f"delete secret site -n {SYSTEM_NAMESPACE}")
-    secret = {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "type": "system.kuma.io/secret",
-        "metadata": {"name": "site", "namespace": SYSTEM_NAMESPACE},
-        "stringData": {"value": pem},
-    }
-    cluster.kubectl("apply -f -", json.dumps(secret))
+    cluster.kubectl(f"create secret tls site -n {SYSTEM_NAMESPACE} --cert=site.crt --key=site.key")
     cluster.wait_until("the gateway is served with a Secret of the correct type", lambda: served()[0] == "True")
 
 

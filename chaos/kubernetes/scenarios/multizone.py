@@ -1,261 +1,53 @@
-"""A three-node global control plane and two zones, each in its own cluster, serve one mesh through failovers."""
+"""Gateways and applications reach a service in another cluster through the zone ingress and egress."""
 
-import pathlib
+from chart import APPLICATION, MESH, SYSTEM_NAMESPACE, gateway_address, is_rejected, start_client, torii
+from clients import BackgroundTraffic, curl, http_get
+from traefik import TRAEFIK, through_traefik
+from zones import leaders
 
-from chart import (
-    APPLICATION,
-    GATEWAY,
-    INSTANCE,
-    ROUTE,
-    SYSTEM_NAMESPACE,
-    gateway_address,
-    install,
-    is_pod_ready,
-    is_rejected,
-    torii,
-)
-from clients import BackgroundTraffic, http_get
-from container import ExecError
-from network import DualStackNetwork
-
-MESH = pathlib.Path(__file__).with_suffix(".yaml").read_text()
-API_GATEWAY = pathlib.Path(__file__).with_name("sidecar_injection.yaml").read_text().split("---\n")[1:]
-# A Dataplane without a Kubernetes object, so the zone cannot recreate it from the cluster.
-MANUAL_DATAPLANE = (
-    "{type: Dataplane, mesh: default, name: %s, networking: {address: 192.0.2.1,"
-    " inbound: [{port: 80, tags: {kuma.io/service: manual}}]}}"
-)
-PODS = [f"torii-control-plane-{number}" for number in range(3)]
+NAMESPACE, _, SERVICE = APPLICATION
 
 
-def run(clusters):
-    global_cluster, east = (clusters.start(network_type=DualStackNetwork) for _ in range(2))
-    west = clusters.start()
-    global_address = global_cluster.network.load_balancer_ip(1)
-    install(global_cluster, "mode=global", "controlPlane.replicas=3", f"controlPlane.san={{{global_address}}}")
-    all_ready = lambda: all(is_pod_ready(global_cluster, pod) for pod in PODS)
-    global_cluster.wait_until("all three global nodes are ready", all_ready)
-    global_cluster.wait_until(
-        "kubectl apply succeeds", lambda: global_cluster.kubectl("apply -f -", MESH, check=False).returncode == 0
-    )
-    global_cluster.kubectl("apply -f -", f"{GATEWAY}---\n{ROUTE}")
-    for zone, name in ((east, "east"), (west, "west")):
-        install_zone(global_cluster, zone, name, global_address)
-    for zone in (east, west):
-        zone.wait_until(
-            "the zone control plane, ingress and egress are ready",
-            lambda: (
-                all(is_pod_ready(zone, pod) for pod in PODS[:2])
-                and all(
-                    zone.condition(
-                        f"/apis/apps/v1/namespaces/{SYSTEM_NAMESPACE}/deployments/torii-{kind}", "Available"
-                    )[0]
-                    == "True"
-                    for kind in ("ingress", "egress")
-                )
-            ),
-        )
-
-    west.kubectl("apply -f -", "---\n".join(APPLICATION))
-    east.kubectl("apply -f -", "---\n".join([INSTANCE, *API_GATEWAY]))
-    east.wait_until("a gateway reaches a backend in the other zone", lambda: http_get(gateway_address(east)) == "first")
-    address = lambda: east.api.get("/api/v1/namespaces/default/services/api-gateway")["status"]["loadBalancer"][
-        "ingress"
-    ][0]["ip"]
+def run(zones):
+    global_cluster, east, west = zones
+    # The Service has no pods in `east`. It only provides the name.
+    east.kubectl("apply -f -", "---\n".join([TRAEFIK, NAMESPACE, SERVICE]))
+    client = start_client(east, "kuma-demo")
+    for name in ("demo-app.kuma-demo.svc.5000.mesh", "demo-app:5000"):
+        east.wait_until(f"a pod reaches the other zone as {name}", lambda: curl(client, f"http://{name}") == ["first"])
     east.wait_until(
-        "an API gateway reaches the other zone through an ExternalName Service",
-        lambda: http_get(address(), port=80) == "first",
+        "Traefik reaches the other zone through an ExternalName Service",
+        lambda: through_traefik(east, "any-zone") == "first",
     )
+    (backend,) = west.node.pods("kuma-demo", "demo-app")
+    assert curl(client, f"http://{backend.address}:5000") != ["first"], "the pod networks must not be connected"
     east.wait_until(
         "the zone rejects a global resource", lambda: is_rejected(east, MESH, "cannot be written in zone east")
     )
     check_force_deleted_egress(west)
 
-    with BackgroundTraffic(gateway_address(east), "first", "second"):
-        global_cluster.kubectl(["apply", "-f", "-"], MESH + "  routing: { zoneEgress: true }\n")
-        global_cluster.wait_until(
-            "zone egress routing is enabled",
-            lambda: "zoneEgress: true" in torii(global_cluster, "get mesh default -o yaml"),
-        )
-        assert_route_propagates(global_cluster, east, "leader")
-        lease = lambda: global_cluster.api.get(
-            f"/apis/coordination.k8s.io/v1/namespaces/{SYSTEM_NAMESPACE}/leases/torii-kube"
-        )["spec"]
-        before = lease()
-        global_cluster.kubectl(f"delete pod {before['holderIdentity']} -n {SYSTEM_NAMESPACE} --wait=false")
-        # Compare transitions instead of holders, because the replacement pod has the same name and may get the Lease.
-        global_cluster.wait_until(
-            "another replica acquires the Lease", lambda: lease()["leaseTransitions"] > before["leaseTransitions"]
-        )
-        assert_route_propagates(global_cluster, east, "successor")
-        global_cluster.wait_until("all global nodes are ready", all_ready)
-        check_zone_failover(global_cluster, east)
-        check_failover_without_global(global_cluster, east)
-        global_cluster.wait_until("all global nodes are ready after a full restart", all_ready)
-        assert_route_propagates(global_cluster, east, "restarted")
-        global_cluster.wait_until(
-            "Dataplanes deleted during the global outage stay deleted",
-            lambda: sum("edge-gateway-" in line for line in torii(global_cluster, "get dataplanes").splitlines()) == 1,
-        )
+    with BackgroundTraffic(gateway_address(east)):
+        global_cluster.kubectl("apply -f -", MESH + "  routing: { zoneEgress: true }\n")
+        east.wait_until("requests pass through the zone egress", lambda: uses_egress(east))
+    assert http_get(gateway_address(east)) == "first"
+    global_cluster.wait_until("the status reports no errors", lambda: torii(global_cluster, "status --check"))
+    east.kubectl("delete --wait=false -f -", TRAEFIK)
+    east.kubectl("delete --wait=false pod client -n kuma-demo")
+
+
+def uses_egress(zone):
+    """Returns whether a zone egress has an established connection on its listener, port 10002."""
+    tables = (pod.container("egress").proc() / "net/tcp" for pod in zone.node.pods(SYSTEM_NAMESPACE, "torii-egress"))
+    sockets = [line.split() for table in tables for line in table.read_text().splitlines()]
+    return any(local.endswith(f":{10002:X}") and state == "01" for _, local, _, state, *_ in sockets)
 
 
 def check_force_deleted_egress(zone):
     """The ZoneEgress of a force-deleted pod is removed, so that no traffic is routed to it."""
-    pod = zone.kubectl(f"get pods -n {SYSTEM_NAMESPACE} -l app=torii-egress -o name").stdout.split()[0]
-    zone.kubectl(f"delete {pod} -n {SYSTEM_NAMESPACE} --force --grace-period=0")
-    egresses = lambda: (
-        zone.node.pod(SYSTEM_NAMESPACE, leaders(zone)[0][0]).container("zone").exec(["torii", "get", "zoneegresses"])
-    )
-    zone.wait_until("the deleted pod's ZoneEgress is removed", lambda: pod.removeprefix("pod/") not in egresses())
-
-
-def leaders(zone):
-    """Returns the name and UID of each active zone control plane pod. There is exactly one, except during failover."""
-    pods = zone.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods?labelSelector=torii.io%2Factive")
-    return [(pod["metadata"]["name"], pod["metadata"]["uid"]) for pod in pods["items"]]
-
-
-def check_zone_failover(global_cluster, zone):
-    """Another pod takes over the zone's identity when the leader is deleted, and when the leader's node fails."""
-    ((first, uid),) = leaders(zone)
-    zone.kubectl(f"delete pod {first} -n {SYSTEM_NAMESPACE} --wait=false")
-    # Wait for the handover, or the old leader could serve the next change. Compare UIDs, because the new leader may be
-    # the replacement pod with the same name.
-    zone.wait_until(
-        "another pod is the leader", lambda: leaders(zone) and uid not in [other for _, other in leaders(zone)]
-    )
-    assert_route_propagates(global_cluster, zone, "drained")
-    ((second, _),) = leaders(zone)
-    (standby,) = (pod for pod in PODS[:2] if pod != second)
-    zone.wait_until("both pods are ready", lambda: all(is_pod_ready(zone, pod) for pod in PODS[:2]))
-    zone.node.pod(SYSTEM_NAMESPACE, second).simulate_node_failure()
-    assert_route_propagates(global_cluster, zone, "node-failed")
-    assert [name for name, _ in leaders(zone)] == [standby]
-    # New proxies must be able to connect with tokens from either the failed leader or the new one.
-    zone.kubectl("scale meshgatewayinstance edge-gateway --replicas=3")
-    zone.wait_until(
-        "new gateway pods connect to the new leader",
-        lambda: (
-            zone.api.get("/apis/apps/v1/namespaces/default/deployments/edge-gateway")["status"].get("readyReplicas")
-            == 3
-        ),
-    )
-    zone.kubectl(f"delete pod {second} -n {SYSTEM_NAMESPACE} --force --grace-period=0")
-
-
-def check_failover_without_global(global_cluster, zone):
-    """The zone fails over and serves local changes while the global control plane is down."""
-    ((leader, _),) = leaders(zone)
-    (standby,) = (pod for pod in PODS[:2] if pod != leader)
-    exec_in_standby = lambda *args: zone.node.pod(SYSTEM_NAMESPACE, standby).container("zone").exec(list(args))
-    zone.wait_until("both pods are ready", lambda: all(is_pod_ready(zone, pod) for pod in PODS[:2]))
-    zone.wait_until(
-        "the standby has a snapshot of the leader's state",
-        lambda: exec_in_standby("ls", "/data/.local/share/torii/zone-east/standby.backup"),
-    )
-    scale = f"scale statefulset torii-control-plane -n {SYSTEM_NAMESPACE} --replicas="
-    global_cluster.kubectl(f"{scale}0")
-    global_cluster.wait_until(
-        "the global control plane is down",
-        lambda: not any(global_cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods/{pod}") for pod in PODS),
-    )
-    zone.wait_until("a write is replicated to the standby", lambda: write_dataplane(zone, leader, "last-write") is None)
-    zone.node.pod(SYSTEM_NAMESPACE, leader).simulate_node_failure()
-    zone.kubectl("apply -f -", "---\n".join(APPLICATION).replace("first", "second"))
-    zone.kubectl("scale meshgatewayinstance edge-gateway --replicas=1")
-    zone.wait_until("the new leader adds a new backend pod", lambda: http_get(gateway_address(zone)) == "second")
-    assert "serving the previous control plane's state" in exec_in_standby("torii", "status")
-    assert "last-write" in exec_in_standby("torii", "get", "dataplanes")
-    zone.kubectl("delete deployment demo-app -n kuma-demo")
-    zone.wait_until(
-        "the deleted backend pod receives no traffic",
-        lambda: {http_get(gateway_address(zone)) for _ in range(20)} == {"first"},
-    )
-    zone.kubectl(f"delete pod {leader} -n {SYSTEM_NAMESPACE} --force --grace-period=0")
-    check_api_server_partition(zone)
-    global_cluster.kubectl(f"{scale}3")
-
-
-def check_api_server_partition(zone):
-    """When a running leader is partitioned from the API server only, its proxies move to the new leader."""
-    ((partitioned, _),) = leaders(zone)
-    (successor,) = (pod for pod in PODS[:2] if pod != partitioned)
-    zone.wait_until("both pods are ready", lambda: all(is_pod_ready(zone, pod) for pod in PODS[:2]))
-    torii_in_pod = lambda pod, *args: zone.node.pod(SYSTEM_NAMESPACE, pod).container("zone").exec(["torii", *args])
-    # The leader waits for its standby before it responds, so a write without a warning shows that the standby is up.
-    zone.wait_until(
-        "the other pod is a standby", lambda: write_dataplane(zone, partitioned, "before-partition") is None
-    )
-    zone.node.pod(SYSTEM_NAMESPACE, partitioned).block_api_server()
-    write_dataplane(zone, partitioned, "after-partition")
-    zone.wait_until("the other pod is the leader", lambda: [name for name, _ in leaders(zone)] == [successor])
-    zone.kubectl("apply -f -", "---\n".join(APPLICATION).replace("first", "second"))
-    zone.wait_until(
-        "the proxies get a new backend pod from the new leader", lambda: http_get(gateway_address(zone)) == "second"
-    )
-    for name in ("before-partition", "after-partition"):
-        assert name in torii_in_pod(successor, "get", "dataplanes"), f"acknowledged write {name} was lost"
-    zone.wait_until("the old leader stops serving", lambda: is_unavailable(lambda: torii_in_pod(partitioned, "status")))
-    zone.node.pod(SYSTEM_NAMESPACE, partitioned).block_api_server(False)
-    zone.wait_until("the old leader is a standby", lambda: write_dataplane(zone, successor, "after-recovery") is None)
-    assert [name for name, _ in leaders(zone)] == [successor]
-    zone.kubectl("delete deployment demo-app -n kuma-demo")
-
-
-def is_unavailable(command):
-    try:
-        return not command()
-    except ExecError:
-        return True
-
-
-def write_dataplane(zone, pod, name):
-    """Writes a Dataplane through the zone's REST API.
-
-    Returns the output if it warns that the write is not replicated yet, and `None` otherwise.
-    """
-    document = MANUAL_DATAPLANE % name
-    output = (
-        zone.node.pod(SYSTEM_NAMESPACE, pod)
-        .container("zone")
-        .exec(["sh", "-c", f"echo '{document}' | torii apply -f - 2>&1"])
-    )
-    return output if "not yet replicated to the global control plane" in output else None
-
-
-def install_zone(global_cluster, zone, name, global_address):
-    """Installs a zone control plane with an ingress and an egress, and connects it to the global control plane."""
-    ca_cert = (
-        global_cluster.node.pod(SYSTEM_NAMESPACE, PODS[0])
-        .container("global")
-        .exec(["cat", "/data/.local/share/torii/global/node/ca.crt"])
-    )
-    zone.kubectl(f"create namespace {SYSTEM_NAMESPACE}")
-    secrets = {"global": ("ca.crt", ca_cert)}
-    for scope in ("cp", "ingress", "egress"):
-        secrets[scope] = ("token", torii(global_cluster, f"generate zone-token --zone {name} --scope {scope}"))
-    for secret, (key, value) in secrets.items():
-        zone.kubectl(["create", "secret", "generic", secret, "-n", SYSTEM_NAMESPACE, f"--from-literal={key}={value}"])
-    install(
-        zone,
-        "mode=zone",
-        f"controlPlane.zone={name}",
-        f"controlPlane.kdsGlobalAddress=grpcs://{global_address}:5685",
-        "controlPlane.zoneToken.secretName=cp",
-        "controlPlane.tls.kdsZoneClient.secretName=global",
-        "ingress.enabled=true",
-        "ingress.tokenSecretName=ingress",
-        f"ingress.advertisedAddress={zone.network.load_balancer_ip(1)}",
-        "egress.enabled=true",
-        "egress.tokenSecretName=egress",
-        "controlPlane.replicas=2",
-    )
-
-
-def assert_route_propagates(global_cluster, zone, path):
-    """Creates a route in the global cluster and waits until the zone's gateway serves it."""
-    route = ROUTE.replace("edge-gateway-route", path).replace("value: /", f"value: /{path}")
-    global_cluster.kubectl("apply -f -", route)
-    global_cluster.wait_until(
-        f"the route /{path} is served in the zone", lambda: http_get(gateway_address(zone), f"/{path}") == "first"
-    )
+    pod = zone.node.pods(SYSTEM_NAMESPACE, "torii-egress")[0]
+    egresses = lambda: torii(zone, "get zoneegresses", container="zone", pod=leaders(zone)[0][0])
+    assert pod.name in egresses()
+    # Otherwise the proxy could deregister itself.
+    pod.simulate_node_failure()
+    zone.kubectl(f"delete pod {pod.name} -n {SYSTEM_NAMESPACE} --force --grace-period=0")
+    zone.wait_until("the deleted pod's ZoneEgress is removed", lambda: pod.name not in egresses())

@@ -1,9 +1,8 @@
-"""Pods get sidecars, Jobs still complete, and an API gateway reaches the mesh through an ExternalName Service."""
+"""Pods get sidecars, Jobs still complete, probes still pass, and a healthy start causes no warning."""
 
 import pathlib
 
-from chart import event_reasons
-from clients import http_get
+from chart import event_reasons, is_pod_ready
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 
@@ -16,22 +15,13 @@ def run(cluster):
         lambda: get("/apis/batch/v1/namespaces/kuma-demo/jobs/mesh-client")["status"].get("succeeded") == 1,
     )
 
-    address = lambda: get("/api/v1/namespaces/default/services/api-gateway")["status"]["loadBalancer"]["ingress"][0][
-        "ip"
-    ]
-    cluster.wait_until("an API gateway proxies to a mesh service", lambda: http_get(address(), port=80) == "first")
-
-    # The annotation and the Event are written asynchronously, after the Dataplanes.
-    annotations = lambda: get("/api/v1/namespaces/kuma-demo/services/demo-app")["metadata"]["annotations"]
-    cluster.wait_until(
-        "the Service has the service-upstream annotation",
-        lambda: annotations()["ingress.kubernetes.io/service-upstream"] == "true",
-    )
-    pod = get("/api/v1/namespaces/kuma-demo/pods?labelSelector=app%3Ddemo-app")["items"][0]["metadata"]["name"]
+    cluster.wait_until("a pod with unusual probe paths is ready", lambda: is_pod_ready(cluster, "probes", "kuma-demo"))
+    # The Event is written asynchronously, after the Dataplane.
     cluster.wait_until(
         "an Event reports the pod's Dataplane",
-        lambda: "CreatedKumaDataplane" in event_reasons(cluster, pod, "kuma-demo"),
+        lambda: "CreatedKumaDataplane" in event_reasons(cluster, "probes", "kuma-demo"),
     )
+    assert "FailedMount" not in event_reasons(cluster, "probes", "kuma-demo")
 
     overrides = '{"spec": {"hostNetwork": true}, "metadata": {"labels": {"kuma.io/sidecar-injection": "enabled"}}}'
     command = ["run", "host-network", "--image=any", "--overrides", overrides]

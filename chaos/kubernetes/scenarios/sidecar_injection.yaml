@@ -1,54 +1,31 @@
-# A Job that calls a mesh service and exits.
+# A Job that calls a Service and exits. It is not retried, so the sidecar must be ready for the first request.
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: mesh-client
-  namespace: kuma-demo
+metadata: { name: mesh-client, namespace: kuma-demo }
 spec:
+  backoffLimit: 0
   template:
     metadata:
       annotations: { kuma.io/sidecar-drain-time: 1s }
     spec:
-      restartPolicy: OnFailure
+      restartPolicy: Never
       containers:
         - name: mesh-client
-          image: mesh-client
-          command: [curl, -sf, "http://demo-app.kuma-demo.svc.5000.mesh"]
+          image: registry.example.com/test/tools:1
+          command: [curl, -sSf, "http://demo-app:5000"]
 ---
-# An API gateway, and the ExternalName Service through which it reaches a mesh service in any zone.
+# The kubelet accepts these probes, so they must also work with a sidecar.
 apiVersion: v1
-kind: Service
+kind: Pod
 metadata:
-  name: shop
-  namespace: default
+  name: probes
+  namespace: kuma-demo
+  annotations: { kuma.io/sidecar-drain-time: 1s }
 spec:
-  type: ExternalName
-  externalName: demo-app.kuma-demo.svc.5000.mesh
----
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: api-gateway
-  namespace: default
-spec:
-  selector: { matchLabels: { app: api-gateway } }
-  template:
-    metadata:
-      labels: { app: api-gateway, kuma.io/sidecar-injection: enabled }
-      annotations: { kuma.io/gateway: enabled, kuma.io/sidecar-drain-time: 5s }
-    spec:
-      containers:
-        - name: gateway
-          image: api-gateway
-          command: [api-gateway, "http://shop.default.svc"]
-          readinessProbe: { tcpSocket: { port: 8000 }, periodSeconds: 1 }
----
-apiVersion: v1
-kind: Service
-metadata:
-  name: api-gateway
-  namespace: default
-spec:
-  type: LoadBalancer
-  selector: { app: api-gateway }
-  ports: [{ port: 80, targetPort: 8000 }]
+  containers:
+    - name: app
+      image: registry.example.com/test/tools:1
+      command: [torii, demo-app, --address, "[::]:8080"]
+      ports: [{ name: http, containerPort: 8080 }]
+      startupProbe: { httpGet: { path: "no-slash/ä b", port: http }, periodSeconds: 1, failureThreshold: 300 }
+      readinessProbe: { httpGet: { path: "/health?check=disk space", port: 8080 }, periodSeconds: 1 }

@@ -12,7 +12,7 @@ spec:
     spec:
       containers:
         - name: echo
-          image: registry.example.com/tools/torii:v1
+          image: registry.example.com/test/tools:1
           args: [demo-app, --address, "[::]:3000", --message, echo]
           volumeMounts: [{ name: certificate, mountPath: /etc/certificate }]
       volumes:

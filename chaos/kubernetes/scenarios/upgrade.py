@@ -12,6 +12,7 @@ import threading
 import observations
 from chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, install, ready_condition, torii
 from clients import BackgroundTraffic, http_get
+from cluster import REPO_ROOT
 
 CHART_DIR = "deploy/helm/torii"
 # The first commit whose chart works in an IPv6-only cluster. The CRDs, Services, scripts and pod have changed since.
@@ -20,15 +21,15 @@ PREVIOUS_COMMIT = "a7eb02daf8ab8822d4b61af652d92abea9c76784"
 
 def previous_chart(cluster):
     """Extracts the chart to upgrade from and returns its directory."""
-    repo_root, chart_dir = cluster.shared.repo_root, cluster.dir / "previous-chart"
-    archive = subprocess.run(["git", "-C", repo_root, "archive", f"{PREVIOUS_COMMIT}:{CHART_DIR}"], capture_output=True)
+    chart_dir = cluster.dir / "previous-chart"
+    archive = subprocess.run(["git", "-C", REPO_ROOT, "archive", f"{PREVIOUS_COMMIT}:{CHART_DIR}"], capture_output=True)
     if archive.returncode:
         print(
             f"skipped the older chart: commit {PREVIOUS_COMMIT[:8]} not found in this clone."
             " Upgrading from the current chart with a lower version instead",
             flush=True,
         )
-        shutil.copytree(repo_root / CHART_DIR, chart_dir)
+        shutil.copytree(REPO_ROOT / CHART_DIR, chart_dir)
     else:
         chart_dir.mkdir()
         subprocess.run(["tar", "-x", "-C", chart_dir], input=archive.stdout, check=True)

@@ -10,8 +10,7 @@ MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"
 CONTEXT_FLAG = "--config-file /data/.local/share/torii/global/kube.yaml"
 
 
-def run(clusters):
-    cluster = clusters.start()
+def run(cluster):
     install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}")
     all_ready = lambda: all(is_pod_ready(cluster, node) for node in NODES)
     cluster.wait_until("all three global nodes are ready", all_ready)

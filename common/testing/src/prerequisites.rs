@@ -56,7 +56,7 @@ pub fn kubernetes() -> PathBuf {
     assert_declared("Kubernetes");
     env::var_os("TORII_CLUSTER_PROGRAMS")
         .map(PathBuf::from)
-        .expect("TORII_CLUSTER_PROGRAMS is not set. Run the test with `make test-kubernetes`")
+        .expect("TORII_CLUSTER_PROGRAMS is not set. Run the test with `make test-kubernetes-api`")
 }
 
 /// Returns the directory with `kuma-cp`, `kuma-dp` and `kumactl`, from `TORII_KUMA_BIN`. A relative

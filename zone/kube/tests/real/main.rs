@@ -2,7 +2,7 @@
 //!
 //! `TORII_CLUSTER_PROGRAMS` must name a directory with etcd, kube-apiserver,
 //! kube-controller-manager and kubectl, and `torii` must be built next to `torii-kube`.
-//! `make test-kubernetes` provides both. There is no node, so pods never run.
+//! `make test-kubernetes-api` provides both. There is no node, so pods never run.
 
 #![expect(clippy::unwrap_used, reason = "tests and their helpers")]
 

@@ -1,4 +1,4 @@
-# Cross-zone traffic requires mutual TLS.
+# Every scenario runs with mutual TLS, so a connection that bypasses the mesh fails.
 apiVersion: kuma.io/v1alpha1
 kind: Mesh
 metadata: { name: default }
