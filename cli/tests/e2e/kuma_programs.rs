@@ -181,6 +181,7 @@ async fn gateway_connects_to_zone_by_hostname() {
             host.start(name, agent);
             wait_for_response(curl, &[&format!("http://127.0.0.{index}:8080/")], "outside").await;
         }
+        std::net::TcpStream::connect("[::1]:5678").unwrap();
     })
     .await;
 }

@@ -1,6 +1,6 @@
 //! Preflight checks that a redirect configuration can work on a host.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::{IpNet, Ipv4Net};
 
@@ -81,6 +81,18 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
     if let Some(port) = config.inbound_port.filter(|_| host.has_firewall) {
         warn(format!(
             "a firewall on this host restricts inbound ports and will see all redirected connections on port {port}; allow that port (`ufw allow {port}/tcp`)"
+        ));
+    }
+    let mut addresses = host.addresses.iter();
+    let unredirected = addresses.find(|address| match address {
+        IpAddr::V4(_) => false,
+        IpAddr::V6(address) => {
+            !config.ipv6 && !address.is_loopback() && !address.is_unicast_link_local()
+        }
+    });
+    if let Some(address) = unredirected.filter(|_| config.inbound_port.is_some()) {
+        warn(format!(
+            "IPv6 is not redirected, so any client can connect to {address} without mTLS or a TrafficPermission; omit --ip-family-mode ipv4, or block inbound IPv6 in a firewall"
         ));
     }
     let published = redirected_ports(config, host.published_ports.iter().copied());

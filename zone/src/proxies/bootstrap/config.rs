@@ -242,7 +242,8 @@ fn ads_cluster(settings: &Settings<'_>) -> Value {
     let mut cluster = static_cluster("ads_cluster", "STATIC", &address);
     if settings.xds_host.parse::<IpAddr>().is_err() {
         // The zone may listen on only one of the name's addresses. With these settings, Envoy tries
-        // all of them for each connection, as the agent did for the bootstrap request.
+        // all of them for each connection, as the agent did for the bootstrap request
+        // (findings/envoy-resolves-localhost-to-ipv6.sh).
         cluster["type"] = "LOGICAL_DNS".into();
         cluster["dnsLookupFamily"] = "ALL".into();
     }

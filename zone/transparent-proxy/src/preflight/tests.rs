@@ -297,3 +297,18 @@ fn warns_about_published_container_ports() {
         assert!(message.contains(advice), "{message}");
     }
 }
+
+#[test]
+fn warns_that_unredirected_ipv6_bypasses_mtls() {
+    let (mut config, mut host) = (test_config(), test_host());
+    host.addresses = ["::1", "fe80::1", "fd77::1"]
+        .map(|text| text.parse().unwrap())
+        .into();
+    assert_eq!(check(&config, &host), []);
+    config.ipv6 = false;
+    let (is_fatal, message) = only_warning(&config, &host);
+    assert!(
+        !is_fatal && message.contains("fd77::1 without mTLS"),
+        "{message}"
+    );
+}
