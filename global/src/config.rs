@@ -111,6 +111,15 @@ pub struct GlobalFlags {
         value_delimiter = ','
     )]
     pub kds_unauthenticated_zone: Vec<String>,
+    /// Send this zone the private keys of every mesh for which it reports a proxy, without further
+    /// evidence (repeatable). Anyone with the zone's token can then obtain those keys
+    #[arg(
+        long,
+        env = "TORII_GLOBAL_TRUSTED_ZONE",
+        value_name = "ZONE",
+        value_delimiter = ','
+    )]
+    pub trusted_zone: Vec<String>,
 }
 
 /// The validated configuration of a global control plane node.
@@ -146,6 +155,8 @@ pub struct GlobalConfig {
     pub http: bool,
     /// Zones that may connect without a token.
     pub unauthenticated_zones: ZoneAllowlist,
+    /// Zones whose Dataplanes are enough evidence to place a mesh.
+    pub trusted_zones: Vec<String>,
 }
 
 /// Retention limits for past revisions. The first limit reached applies. `None` selects the store's
@@ -227,6 +238,7 @@ impl GlobalFlags {
                 .unwrap_or(DIAGNOSTICS_PORT),
             diagnostics_address: self.diagnostics_address.or(file.diagnostics_address),
             http: self.http.or(file.http).unwrap_or(false),
+            trusted_zones: settings::flags_or_file(self.trusted_zone, file.trusted_zone),
             unauthenticated_zones: ZoneAllowlist::parse(&settings::flags_or_file(
                 self.kds_unauthenticated_zone,
                 file.kds_unauthenticated_zone,

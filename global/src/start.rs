@@ -322,6 +322,7 @@ fn kds_server_state(
         shared: queries.shared.clone(),
         server_info: Arc::new(server_info.clone()),
         allowlist: Arc::new(config.unauthenticated_zones.clone()),
+        trusted_zones: config.trusted_zones.as_slice().into(),
         encoder: zones::Encoder::default(),
         registry: zones::ZoneRegistry::default(),
         query_streams: queries.streams.clone(),

@@ -280,3 +280,28 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
     .unwrap();
     playground.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn trusted_zone_gets_ca_key_of_every_mesh_that_it_has_proxies_of() {
+    let playground = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+        .await
+        .unwrap();
+    let global = playground.global(0).unwrap();
+    global.set_flag("--trusted-zone", "east");
+    global.restart().await.unwrap();
+    playground.wait_global_ready(0).await.unwrap();
+    let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
+    playground.apply(mesh).await.unwrap();
+    let (certificate, key) = ("vault.ca-builtin-cert-ca", "vault.ca-builtin-key-ca");
+    for zone in ["west", "east"] {
+        wait_for_secret(&playground, zone, "vault", certificate, true).await;
+        let proxy = format!(
+            "{{type: Dataplane, mesh: vault, name: {zone}, networking: {{address: 10.0.0.1, inbound: [{{port: 80, tags: {{kuma.io/service: one}}}}]}}}}"
+        );
+        let apply = playground.torii_in(zone, &["apply", "-f", "-"], &proxy);
+        apply.await.unwrap();
+    }
+    wait_for_secret(&playground, "east", "vault", key, true).await;
+    wait_for_secret(&playground, "west", "vault", key, false).await;
+    playground.stop().await;
+}

@@ -33,10 +33,12 @@ pub(super) struct IngestPlan {
 
 /// Plans a transaction from `zone` against `view`.
 ///
-/// `extra_metadata` is a metadata update to commit with it.
+/// `is_trusted` is set for a `--trusted-zone`. `extra_metadata` is a metadata update to commit with
+/// the transaction.
 pub(super) fn plan(
     view: &View,
     zone: &str,
+    is_trusted: bool,
     origin: &SyncOrigin,
     transaction: &Transaction,
     extra_metadata: Option<(String, Option<Bytes>)>,
@@ -74,7 +76,7 @@ pub(super) fn plan(
         .into_iter()
         .flat_map(|proxies| proxies.upserts.values());
     let meshes: BTreeSet<String> = proxies.map(|proxy| proxy.key.mesh.clone()).collect();
-    for change in mesh_placement::place_for_dataplanes(view, meshes, zone) {
+    for change in mesh_placement::place_for_dataplanes(view, meshes, zone, is_trusted) {
         changes.insert(change.key.clone(), change);
     }
     // Mark a kind that is forwarded between zones as in use when its first resource arrives. From

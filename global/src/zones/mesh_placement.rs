@@ -5,7 +5,7 @@
 //! A placement therefore needs independent evidence: a dataplane token that the global control
 //! plane issued for a proxy in the zone ([`attest`]), or an ExternalService written on the global
 //! control plane that is reached through the zone's egress, which acts as a proxy of the mesh. If
-//! there is only one mesh, it can be placed in any zone.
+//! there is only one mesh, it can be placed in any zone. A `--trusted-zone` needs no evidence.
 //!
 //! Placements are persisted, so that a proxy stopped for an upgrade can return while the global
 //! control plane is unreachable.
@@ -133,12 +133,14 @@ fn is_in_scope(view: &View, mesh: &str, zone: &str) -> bool {
 
 /// Returns the placement records to write together with a zone's Dataplanes of `meshes`.
 ///
-/// A mesh gets a record if it is already placed in the zone, names the zone in its label, or is the
-/// only mesh. The record keeps the placement if the label is later removed.
+/// A mesh gets a record if the zone is trusted, or if the mesh is already placed in the zone, names
+/// the zone in its label, or is the only mesh. The record keeps the placement if the label is later
+/// removed.
 pub(super) fn place_for_dataplanes(
     view: &View,
     meshes: BTreeSet<String>,
     zone: &str,
+    is_trusted: bool,
 ) -> Vec<Change> {
     let is_only = view.list(Mesh::DESCRIPTOR.name).nth(1).is_none();
     let is_scoped = |mesh: &str| {
@@ -146,7 +148,8 @@ pub(super) fn place_for_dataplanes(
         mesh.is_some_and(|mesh| mesh.label(label::ZONES).is_some()) // `place` checks that the label includes this zone.
     };
     let meshes = meshes.into_iter();
-    let eligible = meshes.filter(|mesh| is_only || is_scoped(mesh) || is_placed(view, mesh, zone));
+    let eligible = meshes
+        .filter(|mesh| is_trusted || is_only || is_scoped(mesh) || is_placed(view, mesh, zone));
     eligible
         .filter_map(|mesh| place(view, &mesh, zone))
         .collect()
@@ -207,7 +210,7 @@ pub(super) fn unattested_problem(mesh: &str, zone: &str) -> ReportedProblem {
         severity: Severity::Warning,
         resource: ResourceKey::of::<Mesh>("", mesh).to_string(),
         reason: format!(
-            "zone {zone} reports proxies of this mesh. It will receive the mesh's private keys once one of them connects with a token issued by the global control plane (`torii generate dataplane-token`). If you expect no proxies there, the zone token may be compromised: revoke it with `torii tokens revoke`"
+            "zone {zone} reports proxies of this mesh, but the mesh's private keys are withheld from it. To send them, list this zone and all other zones of the mesh in the Mesh's torii.io/zones label (on Kubernetes, an annotation), or start one proxy there with a token from the global control plane. If you expect no proxies there, the zone token may be compromised: revoke it with `torii tokens revoke`"
         ),
         ..ReportedProblem::default()
     }

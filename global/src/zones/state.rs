@@ -23,6 +23,8 @@ pub(crate) struct KdsServerState {
     pub(crate) server_info: Arc<ServerInfo>,
     /// Zones that may connect without a token.
     pub(crate) allowlist: Arc<ZoneAllowlist>,
+    /// Zones whose Dataplanes are enough evidence to place a mesh.
+    pub(crate) trusted_zones: Arc<[String]>,
     pub(crate) encoder: Encoder,
     pub(crate) registry: ZoneRegistry,
     /// Query streams of the connected zones.

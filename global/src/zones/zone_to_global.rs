@@ -99,7 +99,15 @@ async fn commit_transaction(
     let process = client.headers.process.as_ref();
     let stored = zones.store.update(&by, |view| {
         let metadata = recovery::sender_metadata(view, &client.zone, process);
-        let plan = ingest::plan(view, &client.zone, origin, &transaction, metadata);
+        let is_trusted = zones.trusted_zones.contains(&client.zone);
+        let plan = ingest::plan(
+            view,
+            &client.zone,
+            is_trusted,
+            origin,
+            &transaction,
+            metadata,
+        );
         (plan.proposals, plan.rejected)
     });
     let (_, rejected) = stored.await.map_err(|error| error.to_string())?;

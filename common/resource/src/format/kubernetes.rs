@@ -28,9 +28,10 @@ const API_VERSION: &str = "kuma.io/v1alpha1";
 const SECRET_TYPE: &str = "system.kuma.io/secret";
 const GLOBAL_SECRET_TYPE: &str = "system.kuma.io/global-secret";
 /// Labels that are stored as annotations on Kubernetes, because their values may exceed the label
-/// length limit (kubernetes §4.3).
-const ANNOTATION_LABELS: [&str; 3] = [
+/// length limit (kubernetes §4.3) or contain commas.
+const ANNOTATION_LABELS: [&str; 4] = [
     label::DISPLAY_NAME,
+    label::ZONES,
     "k8s.kuma.io/service-account",
     "kuma.io/workload",
 ];

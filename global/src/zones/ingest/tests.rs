@@ -15,7 +15,7 @@ use torii_store::{KeyPrecondition, Op, Proposal, Store, StoreConfig, View};
 use super::{IngestPlan, enforce_mesh_scope};
 
 fn plan(view: &View, zone: &str, origin: &SyncOrigin, transaction: &Transaction) -> IngestPlan {
-    super::plan(view, zone, origin, transaction, None)
+    super::plan(view, zone, false, origin, transaction, None)
 }
 
 fn east(prefix: bool) -> SyncOrigin {

@@ -38,7 +38,12 @@ impl Fixture {
 
     /// Writes the placement records that accompany a zone's Dataplanes of `mesh`.
     async fn register(&self, mesh: &str, zone: &str) {
-        let changes = place_for_dataplanes(&self.store.view(), [mesh.to_owned()].into(), zone);
+        let changes = place_for_dataplanes(
+            &self.store.view(),
+            [mesh.to_owned()].into(),
+            zone,
+            zone == "trusted",
+        );
         self.commit(changes).await;
     }
 
@@ -84,6 +89,10 @@ async fn dataplanes_alone_do_not_place_mesh_unless_it_is_only_mesh_or_names_zone
     fixture.register("n", "east").await;
     fixture.register("n", "west").await;
     assert!(fixture.is_placed("n", "east") && !fixture.is_placed("n", "west"));
+
+    fixture.register("b", "trusted").await;
+    fixture.register("n", "trusted").await;
+    assert!(fixture.is_placed("b", "trusted") && !fixture.is_placed("n", "trusted"));
 
     fixture.attest("b", "east").await.unwrap();
     assert!(fixture.is_placed("b", "east") && !fixture.is_placed("b", "west"));

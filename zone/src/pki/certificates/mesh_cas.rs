@@ -138,7 +138,7 @@ fn parse_ca(ca_backend: &CaBackend, (certificate, key): &Material) -> Result<Sig
         .ok_or_else(|| missing(&ca_backend.certificate))?;
     let key = key.as_ref().ok_or_else(|| {
         format!(
-            "{} has not been synced yet. The global control plane sends it after a proxy of the mesh connects with a token that the global issued. Check that this zone is connected",
+            "{} has not been synced yet. The global control plane withholds it until the Mesh's torii.io/zones label (on Kubernetes, an annotation) names this zone, or a proxy of the mesh connects with a token that the global issued. List all zones of the mesh there, and check that this zone is connected",
             ca_backend.key
         )
     })?;

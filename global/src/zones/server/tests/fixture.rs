@@ -54,6 +54,7 @@ impl Fixture {
             shared: SharedStatus::new("n1", stop.clone()),
             server_info: Arc::new(ServerInfo::for_current_process("n1")),
             allowlist: Arc::default(),
+            trusted_zones: Arc::default(),
             encoder: Encoder::default(),
             registry: ZoneRegistry::default(),
             query_streams: crate::zone_query::ZoneQueryStreams::default(),
