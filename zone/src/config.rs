@@ -52,6 +52,10 @@ pub struct ZoneFlags {
     /// Kuma global [default: the CA of a local global that uses the default data directory]
     #[arg(long, env = "TORII_ZONE_GLOBAL_CA_FILE", value_name = "FILE")]
     pub global_ca_file: Option<PathBuf>,
+    /// Also accept a global control plane whose certificate is valid for this name instead of the
+    /// host in --global-address, such as one behind a load balancer
+    #[arg(long, env = "TORII_ZONE_GLOBAL_SAN", value_name = "NAME")]
+    pub global_san: Option<String>,
     /// File containing the zone token (`torii generate zone-token --zone ZONE`). Reloaded on every
     /// connection
     #[arg(long, env = "TORII_ZONE_TOKEN_FILE", value_name = "FILE")]
@@ -169,6 +173,8 @@ pub struct ZoneConfig {
     pub globals: Vec<GlobalAddress>,
     /// CA certificate for verifying the global control plane.
     pub global_ca_file: Option<PathBuf>,
+    /// Name that the global control plane's certificate may have in place of its host.
+    pub global_san: Option<String>,
     /// File containing the zone token.
     pub token_file: Option<PathBuf>,
     /// Data directory.
@@ -310,6 +316,7 @@ impl ZoneFlags {
                 .global_ca_file
                 .or(file.global_ca_file)
                 .or_else(local_global_ca),
+            global_san: self.global_san.or(file.global_san),
             token_file: self.token_file.or(file.token_file),
             data_dir,
             address,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
+use rustls::CertificateError;
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio_rustls::TlsConnector;
@@ -107,13 +108,34 @@ pub(super) async fn open_channel(
         .authority(address.authority())
         .path_and_query("/")
         .build()?;
-    let host = address.host.clone();
-    let connector = tower::service_fn(move |uri| connect_tls(uri, host.clone(), tls.clone()));
+    let names = (address.host.clone(), config.global_san.clone());
+    let connector =
+        tower::service_fn(move |uri| connect_as_either(uri, names.clone(), tls.clone()));
     let endpoint = endpoint.origin(origin);
     endpoint
         .connect_with_connector(connector)
         .await
         .map_err(transport_error)
+}
+
+/// Verifies the certificate against `host`, and tries `san` if the certificate lacks that name.
+async fn connect_as_either(
+    uri: Uri,
+    (host, san): (String, Option<String>),
+    tls: TlsConnector,
+) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+    let lacks_name = |error: &io::Error| {
+        matches!(
+            error.get_ref().and_then(|inner| inner.downcast_ref()),
+            Some(rustls::Error::InvalidCertificate(
+                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
+            ))
+        )
+    };
+    match (connect_tls(uri.clone(), host, tls.clone()).await, san) {
+        (Err(error), Some(san)) if lacks_name(&error) => connect_tls(uri, san, tls).await,
+        (result, _) => result,
+    }
 }
 
 async fn connect_tls(

@@ -60,6 +60,36 @@ async fn connects_only_to_global_with_pinned_certificate() {
 }
 
 #[tokio::test]
+async fn certificate_without_address_is_accepted_only_for_configured_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("ca.crt");
+    let ca = Ca::generate("global", Timestamp::now()).unwrap();
+    std::fs::write(&file, ca.certificate_pem()).unwrap();
+    let issued = ca.issue("a", ["sync"], Duration::from_secs(3600), Timestamp::now());
+    let issued = issued.unwrap();
+    let identity =
+        TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes());
+    let tls = server_config(identity.unwrap(), ClientAuth::None).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let (stop, options) = (CancellationToken::new(), ServeOptions::new("test"));
+    tokio::spawn(serve_tls(listener, tls, axum::Router::new(), stop, options));
+    for (san, accepted) in [(None, false), (Some("other"), false), (Some("sync"), true)] {
+        let flags = ZoneFlags {
+            name: Some("east".to_owned()),
+            data_dir: Some(dir.path().to_owned()),
+            global_address: vec![format!("grpcs://{address}")],
+            global_ca_file: Some(file.clone()),
+            global_san: san.map(str::to_owned),
+            ..ZoneFlags::default()
+        };
+        let config = flags.resolve().unwrap();
+        let connected = open_channel(&config, &TrustBundle::default(), &config.globals[0]).await;
+        assert_eq!(connected.is_ok(), accepted, "{san:?}: {connected:?}");
+    }
+}
+
+#[tokio::test]
 async fn wildcard_listener_reports_source_address() {
     let config = |address: &str| {
         let flags = ZoneFlags {
