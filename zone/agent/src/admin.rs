@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use http::{HeaderMap, Method};
+use torii_ir::SecretName;
 
 use super::drain::DownstreamLoad;
 use super::unix_http::send_request;
@@ -55,6 +56,17 @@ impl EnvoyAdmin {
     pub(crate) async fn is_alive(&self) -> bool {
         let response = send_request(&self.socket, Method::GET, "/ready", HeaderMap::new());
         response.await.is_ok()
+    }
+
+    /// Returns whether Envoy needs its mTLS certificate for `mesh` and does not have it. Envoy
+    /// reports ready in that state, but resets every connection that uses the certificate.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn lacks_certificate(&self, mesh: &str) -> io::Result<bool> {
+        let path = "/config_dump?resource=dynamic_warming_secrets&name_regex=identity_cert:.*";
+        let name = format!("\"{}\"", SecretName::identity(mesh).as_str());
+        Ok(self.get(path).await?.contains(&name))
     }
 
     /// Fetches an admin endpoint such as `/clusters`.

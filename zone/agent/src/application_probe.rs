@@ -1,46 +1,75 @@
 //! Forwards health probes to the application, bypassing the sidecar. Probers such as the kubelet
 //! have no mesh certificate.
+//!
+//! Each check has the result that it would have if the kubelet ran it directly. There is no
+//! timeout, because a check is canceled when the prober closes its connection.
+
+mod grpc;
+mod http_get;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
-use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
-use bytes::Bytes;
 use http::uri::PathAndQuery;
-use http::{Method, Request};
-use http_body_util::{BodyExt as _, Empty};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Timeout for the application's response. Probers normally time out sooner.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+use http_get::HttpTarget;
 
-/// An application endpoint that can be probed without authentication: an HTTP check (`8080/health`)
-/// or a TCP check (`5432`).
+/// An application endpoint that can be probed without authentication: `8080/health`,
+/// `https/8443/health`, `grpc/9000/SERVICE`, or `5432` for a TCP check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApplicationProbe {
+    /// The request that selects this probe: its text after a slash.
+    selector: PathAndQuery,
     port: u16,
-    path: Option<PathAndQuery>,
+    check: Check,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Check {
+    Tcp,
+    Http { is_tls: bool, path: PathAndQuery },
+    Grpc { service: String },
 }
 
 impl FromStr for ApplicationProbe {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid =
-            || format!("invalid probe {text:?}: expected PORT or PORT/PATH, e.g. 8080/health");
-        let (port, path) = match text.split_once('/') {
-            Some((port, path)) => (port, Some(format!("/{path}"))),
-            None => (text, None),
+        let parse = || {
+            let (protocol, rest) = match text.split_once('/') {
+                Some((protocol @ ("https" | "grpc"), rest)) => (protocol, rest),
+                _ => ("", text),
+            };
+            let (port, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+            let check = match (protocol, path) {
+                ("", "") => Check::Tcp,
+                ("grpc", _) => {
+                    let service = percent_decode_str(path.get(1..).unwrap_or_default());
+                    let service = service.decode_utf8().ok()?.into_owned();
+                    Check::Grpc { service }
+                }
+                (_, "") => return None,
+                _ => Check::Http {
+                    is_tls: protocol == "https",
+                    path: path.parse().ok()?,
+                },
+            };
+            Some(Self {
+                selector: format!("/{text}").parse().ok()?,
+                port: port.parse().ok().filter(|port| *port > 0)?,
+                check,
+            })
         };
-        let port = port.parse().ok().filter(|port| *port > 0);
-        let path = path.map(|path| path.parse()).transpose();
-        Ok(Self {
-            port: port.ok_or_else(invalid)?,
-            path: path.map_err(|_| invalid())?,
+        parse().ok_or_else(|| {
+            format!(
+                "invalid probe {text:?}: expected PORT, PORT/PATH, https/PORT/PATH or grpc/PORT/SERVICE with a percent-encoded path, e.g. 8080/health"
+            )
         })
     }
 }
@@ -48,45 +77,34 @@ impl FromStr for ApplicationProbe {
 impl ApplicationProbe {
     /// Returns whether a request path such as `/8080/health` or `/5432` selects this probe.
     pub(super) fn matches(&self, requested: &PathAndQuery) -> bool {
-        let rest = requested.as_str().strip_prefix('/');
-        let rest = rest.and_then(|rest| rest.strip_prefix(&self.port.to_string()));
-        rest == Some(self.path.as_ref().map_or("", PathAndQuery::as_str))
+        *requested == self.selector
     }
 
-    /// Probes the application and returns its status code, or 502 or 504 if it does not respond. A
-    /// TCP check only connects.
-    pub(super) async fn run(&self, host: SocketAddr, headers: HeaderMap) -> StatusCode {
+    /// Probes the application and returns its HTTP status code. Returns 200 if a TCP or gRPC check
+    /// passes, 503 if a gRPC service is not serving, and 502 if the application does not respond.
+    ///
+    /// `host` is the address of the readiness port, and `headers` are those of the prober.
+    pub(super) async fn run(&self, host: SocketAddr, mut headers: HeaderMap) -> StatusCode {
         let address = SocketAddr::new(host.ip(), self.port);
-        let result = tokio::time::timeout(PROBE_TIMEOUT, self.send(address, headers)).await;
-        match result {
-            Ok(Ok(status)) => status,
-            Ok(Err(_)) => StatusCode::BAD_GATEWAY,
-            Err(_) => StatusCode::GATEWAY_TIMEOUT,
-        }
-    }
-
-    async fn send(&self, address: SocketAddr, headers: HeaderMap) -> io::Result<StatusCode> {
-        let connection = connect(address).await?;
-        let Some(path) = &self.path else {
-            return Ok(StatusCode::OK);
+        let result = match &self.check {
+            Check::Tcp => connect(address).await.map(|_| StatusCode::OK),
+            Check::Grpc { service } => grpc::check_health(address, service).await,
+            Check::Http { is_tls, path } => {
+                // Keep a Host header that the probe sets, but not the one that names this port.
+                let own_port = format!(":{}", host.port());
+                let authority = headers.get(http::header::HOST);
+                if authority.is_some_and(|value| value.as_bytes().ends_with(own_port.as_bytes())) {
+                    headers.remove(http::header::HOST);
+                }
+                let target = HttpTarget {
+                    is_tls: *is_tls,
+                    address,
+                    path: path.clone(),
+                };
+                target.get(headers).await
+            }
         };
-        let mut request = Request::builder()
-            .method(Method::GET)
-            .uri(path.as_str())
-            .body(Empty::<Bytes>::new())
-            .map_err(io::Error::other)?;
-        *request.headers_mut() = headers;
-        // Uses hyper, because reqwest cannot send on this connection, and it rewrites the path.
-        let handshake = http1::handshake(TokioIo::new(connection)).await;
-        let (mut sender, connection) = handshake.map_err(io::Error::other)?;
-        let status = async move {
-            let response = sender.send_request(request).await?;
-            let status = response.status();
-            response.into_body().collect().await.map(|_| status)
-        };
-        // The connection ends when `status` completes and drops the sender.
-        let (status, _) = tokio::join!(status, connection);
-        status.map_err(io::Error::other)
+        result.unwrap_or(StatusCode::BAD_GATEWAY)
     }
 }
 
@@ -116,59 +134,4 @@ pub(crate) async fn connect(mut address: SocketAddr) -> io::Result<TcpStream> {
         _ => {}
     }
     socket.connect(address).await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn probe_connects_from_exempt_source_address() {
-        let application = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = application.local_addr().unwrap();
-        let any = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port());
-        for address in [address, any] {
-            let (connected, accepted) = tokio::join!(connect(address), async {
-                let accepted = application.accept();
-                tokio::time::timeout(PROBE_TIMEOUT, accepted).await.unwrap()
-            });
-            connected.unwrap();
-            assert_eq!(accepted.unwrap().1.ip().to_string(), "127.0.0.6");
-        }
-    }
-
-    #[test]
-    fn only_configured_path_matches() {
-        let probe: ApplicationProbe = "8080/health?deep=1".parse().unwrap();
-        let matches = |path: &str| probe.matches(&path.parse().unwrap());
-        assert!(matches("/8080/health?deep=1"));
-        for other in [
-            "/8080/health",
-            "/8080/",
-            "/80/80/health?deep=1",
-            "/808/health?deep=1",
-            "/8081/health?deep=1",
-        ] {
-            assert!(!matches(other), "{other}");
-        }
-        for invalid in ["health", "0", "0/health", "/health", "x/health", "8080/a b"] {
-            assert!(invalid.parse::<ApplicationProbe>().is_err(), "{invalid}");
-        }
-    }
-
-    #[tokio::test]
-    async fn tcp_probe_reports_whether_port_is_listening() {
-        // Bind now and listen later, because another test could take a released port.
-        let application = TcpSocket::new_v4().unwrap();
-        application.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
-        let host = application.local_addr().unwrap();
-        let port = host.port();
-        let probe: ApplicationProbe = port.to_string().parse().unwrap();
-        assert!(probe.matches(&format!("/{port}").parse().unwrap()));
-        assert!(!probe.matches(&format!("/{port}/").parse().unwrap()));
-        let status = probe.run(host, HeaderMap::new()).await;
-        assert_eq!(status, StatusCode::BAD_GATEWAY);
-        let _listener = application.listen(1).unwrap();
-        assert_eq!(probe.run(host, HeaderMap::new()).await, StatusCode::OK);
-    }
 }

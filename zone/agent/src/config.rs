@@ -157,7 +157,8 @@ pub struct AgentFlags {
 
     /// Expose an application health check on the readiness port, without mTLS (repeatable). With
     /// 8080/health, GET /8080/health forwards to /health on port 8080. With only a port, GET /5432
-    /// checks that the port accepts connections
+    /// checks that the port accepts connections. HTTPS and gRPC checks have the forms
+    /// https/PORT/PATH and grpc/PORT/SERVICE
     #[arg(
         long = "application-probe",
         value_name = "PORT/PATH",

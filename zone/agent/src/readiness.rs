@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{Method, StatusCode};
+use axum::http::{Method, StatusCode, Uri};
 use axum::routing::get;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -24,6 +24,11 @@ const MAX_CONCURRENT_CHECKS: usize = 4;
 /// Maximum time to wait for the DNS table once Envoy is ready. Applications resolve hostnames as
 /// soon as they start, but a Kuma zone may never send a table.
 const DNS_TABLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time for which `/ready?wait` holds a request, and the interval of its checks.
+const MAX_WAIT: Duration = Duration::from_secs(20);
+const WAIT_INTERVAL: Duration = Duration::from_millis(200);
+/// Maximum lifetime of a connection. A forwarded lifecycle hook can take minutes.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(3600);
 
 /// Parses `IP:PORT`. Brackets around an IPv6 address are optional, because addresses built from a
 /// variable have none.
@@ -41,8 +46,9 @@ pub(crate) fn parse_readiness_address(text: &str) -> Result<SocketAddr, String> 
 
 /// The readiness server, which runs until it is dropped.
 ///
-/// `/ready` succeeds when Envoy has its initial configuration, the DNS table is loaded and the
-/// proxy is not draining. `/healthy` succeeds when Envoy responds at all.
+/// `/ready` succeeds when Envoy has its initial configuration and the mTLS certificate that it
+/// needs, the DNS table is loaded and the proxy is not draining. `/ready?wait` waits for that.
+/// `/healthy` succeeds when Envoy responds at all.
 #[derive(Debug)]
 pub(crate) struct ReadinessPort {
     /// The bound address.
@@ -51,13 +57,15 @@ pub(crate) struct ReadinessPort {
 }
 
 impl ReadinessPort {
-    /// Starts the server.
+    /// Starts the server, on `listener` if the address is already bound. `mesh` is empty for a zone
+    /// ingress or egress.
     ///
     /// # Errors
     /// Fails if the address cannot be bound.
     pub(crate) async fn open(
-        address: SocketAddr,
+        (address, listener): (SocketAddr, Option<TcpListener>),
         admin: EnvoyAdmin,
+        mesh: &str,
         dns_table: Option<SharedDnsTable>,
         probes: Vec<ApplicationProbe>,
     ) -> Result<Self, DataplaneError> {
@@ -65,20 +73,27 @@ impl ReadinessPort {
             flag: FLAG,
             reason: format!("failed to listen on {address}: {error}"),
         };
-        let listener = TcpListener::bind(address).await.map_err(bind_error)?;
+        let listener = match listener {
+            Some(listener) => listener,
+            None => TcpListener::bind(address).await.map_err(bind_error)?,
+        };
         let address = listener.local_addr().map_err(bind_error)?;
         let router = Router::new()
             .route("/ready", get(ready))
             .route("/healthy", get(healthy))
             .with_state(ReadinessState {
                 admin,
+                mesh: mesh.into(),
                 dns_table,
                 ready_since: Arc::default(),
                 permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHECKS)),
             })
             .fallback(move |request: Request| probe_application(address, probes, request));
         let stop = CancellationToken::new();
-        let options = ServeOptions::for_unauthenticated("readiness");
+        let options = ServeOptions {
+            authn_timeout: CONNECTION_LIFETIME,
+            ..ServeOptions::for_unauthenticated("readiness")
+        };
         let server = serve_plain(listener, router, stop.clone(), options);
         tokio::spawn(async move {
             if let Err(error) = server.await {
@@ -96,6 +111,7 @@ impl ReadinessPort {
 #[derive(Clone)]
 struct ReadinessState {
     admin: EnvoyAdmin,
+    mesh: Arc<str>,
     /// The DNS table, if the DNS proxy is enabled.
     dns_table: Option<SharedDnsTable>,
     /// When Envoy first became ready.
@@ -103,14 +119,28 @@ struct ReadinessState {
     permits: Arc<Semaphore>,
 }
 
-async fn ready(State(state): State<ReadinessState>) -> (StatusCode, &'static str) {
-    // The semaphore is never closed.
-    let _permit = state.permits.acquire().await;
-    let envoy_ready = state.admin.get("/ready").await.is_ok();
-    check_response(envoy_ready && state.is_dns_ready())
+async fn ready(State(state): State<ReadinessState>, uri: Uri) -> (StatusCode, &'static str) {
+    let started = Instant::now();
+    while !state.is_ready().await {
+        if uri.query() != Some("wait") || started.elapsed() > MAX_WAIT {
+            return check_response(false);
+        }
+        // Envoy has no readiness notification, so poll.
+        tokio::time::sleep(WAIT_INTERVAL).await;
+    }
+    check_response(true)
 }
 
 impl ReadinessState {
+    async fn is_ready(&self) -> bool {
+        // The semaphore is never closed.
+        let _permit = self.permits.acquire().await;
+        self.admin.get("/ready").await.is_ok()
+            && self.is_dns_ready()
+            && (self.mesh.is_empty()
+                || matches!(self.admin.lacks_certificate(&self.mesh).await, Ok(false)))
+    }
+
     /// Returns whether the DNS table is loaded, not needed, or overdue.
     fn is_dns_ready(&self) -> bool {
         let since = self.ready_since.get_or_init(Instant::now);
@@ -211,9 +241,15 @@ mod tests {
         tokio::spawn(async move { axum::serve(application, router).await });
         let probes = vec![format!("{app_port}/health").parse().unwrap()];
         let (table_tx, dns_table) = watch::channel(None);
-        let port = ReadinessPort::open(any, EnvoyAdmin::new(&socket), Some(dns_table), probes)
-            .await
-            .unwrap();
+        let port = ReadinessPort::open(
+            (any, None),
+            EnvoyAdmin::new(&socket),
+            "m",
+            Some(dns_table),
+            probes,
+        )
+        .await
+        .unwrap();
         let health = format!("/{app_port}/health");
         assert_eq!(
             status(port.address, &health).await,
@@ -223,6 +259,7 @@ mod tests {
         let other = format!("/{app_port}/secret");
         assert_eq!(status(port.address, &other).await, "404");
         assert_eq!(status(port.address, "/ready").await, "503", "no Envoy yet");
+        let waiting = tokio::spawn(status(port.address, "/ready?wait"));
         let live = envoy(&socket, "200 OK");
         assert_eq!(
             status(port.address, "/ready").await,
@@ -231,6 +268,7 @@ mod tests {
         );
         table_tx.send_replace(Some(Arc::default()));
         assert_eq!(status(port.address, "/ready").await, "200");
+        assert_eq!(waiting.await.unwrap(), "200");
         assert_eq!(status(port.address, "/healthy").await, "200");
         assert_eq!(
             status(port.address, "/stats").await,
@@ -250,7 +288,14 @@ mod tests {
         std::fs::remove_file(&socket).unwrap();
         assert_eq!(status(port.address, "/healthy").await, "503");
         let address = port.address;
-        let second = ReadinessPort::open(address, EnvoyAdmin::new(&socket), None, Vec::new()).await;
+        let second = ReadinessPort::open(
+            (address, None),
+            EnvoyAdmin::new(&socket),
+            "m",
+            None,
+            Vec::new(),
+        )
+        .await;
         assert!(second.unwrap_err().to_string().contains(FLAG));
         drop(port);
         while TcpStream::connect(address).await.is_ok() {

@@ -47,6 +47,12 @@ impl AgentFlags {
 
     /// Fetches and writes the Envoy bootstrap and starts the local services.
     async fn prepare(&self) -> Result<PreparedProxy, DataplaneError> {
+        // Bind now, so that a startup probe waits in the backlog instead of being refused. If a
+        // previous instance still has the port, it is bound again later.
+        let readiness_listener = match self.readiness_address {
+            Some(address) => tokio::net::TcpListener::bind(address).await.ok(),
+            None => None,
+        };
         let proxy = self.load_proxy().await?;
         let token_file = self.dataplane_token_file.as_deref();
         let mut credentials = ZoneCredentials::read(&self.ca_cert_file, token_file).await?;
@@ -144,10 +150,8 @@ impl AgentFlags {
             Some(address) => {
                 let probes = self.application_probes.clone();
                 let dns_table = local_services.as_ref().and_then(LocalServices::dns_table);
-                Some(
-                    ReadinessPort::open(address, EnvoyAdmin::new(&admin), dns_table, probes)
-                        .await?,
-                )
+                let (port, admin) = ((address, readiness_listener), EnvoyAdmin::new(&admin));
+                Some(ReadinessPort::open(port, admin, &proxy.mesh, dns_table, probes).await?)
             }
             None => None,
         };
