@@ -30,6 +30,14 @@ rules:
   - apiGroups: [""]
     resources: [namespaces, pods]
     verbs: [get, list, watch]
+  # For removing the scheduling gate of an injected pod once its token exists.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [patch]
+  # For --ingress-service, if that Service has the type NodePort.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]

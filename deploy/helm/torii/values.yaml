@@ -12,9 +12,10 @@ image:
   repository: torii
   # Tag of the control plane image. Defaults to the chart's `appVersion`.
   tag: ""
-  # Image pull policy for the control plane, zone ingress and zone egress containers.
+  # Image pull policy for all containers, including gateways and sidecars.
   pullPolicy: IfNotPresent
-# Image pull Secrets for the control plane, zone ingress and zone egress pods.
+# Image pull Secrets for all pods, including gateway pods and pods with a sidecar. Each Secret must exist in every
+# namespace that has such pods.
 imagePullSecrets: []
 
 dataPlane:
@@ -25,6 +26,25 @@ dataPlane:
     repository: torii-dp
     # Tag of the data plane image. Defaults to the chart's `appVersion`.
     tag: ""
+    # Image pull policy for the data plane image. Defaults to `image.pullPolicy`.
+    pullPolicy: ""
+  sidecarContainer:
+    # Resource requests and limits of injected sidecars, and of gateways whose MeshGatewayInstance sets none. There is
+    # no CPU limit by default, because throttling a proxy delays all of its requests. A limit of `0` means no limit.
+    resources:
+      requests:
+        cpu: 50m
+        memory: 64Mi
+      limits:
+        memory: 512Mi
+  initContainer:
+    # Resource requests and limits of the injected init container. A limit of `0` means no limit.
+    resources:
+      requests:
+        cpu: 20m
+        memory: 20Mi
+      limits:
+        memory: 64Mi
 
 controlPlane:
   # Name of the zone. Used in `zone` and `standalone` modes.
@@ -45,6 +65,10 @@ controlPlane:
     kdsZoneClient:
       # Name of a Secret with the global control plane's CA certificate in the key `ca.crt`. Required in `zone` mode.
       secretName: ""
+      # Name for which the global control plane's certificate can be valid in place of the host in
+      # `controlPlane.kdsGlobalAddress`. The certificate of a global control plane that this chart installs always has
+      # the default name. If empty, the certificate must be valid for the host.
+      san: torii-global-zone-sync
 
   # Number of control plane pods. Must be 1 in `standalone` mode, and 1, 3 or 5 in `global` mode, where three nodes
   # tolerate the loss of one. In `zone` mode, one pod is active and the others are standbys. Zone failover also works
@@ -58,7 +82,7 @@ controlPlane:
   # example with `helm template`.
   listenAddress: ""
   # Additional DNS names and IP addresses (subject alternative names) for the control plane's TLS certificate. List
-  # every external name or address that zones and clients connect to.
+  # every external name or address that clients connect to. Zones that this chart installs need no entry.
   san: []
   # Service that exposes KDS to zone control planes. Used in `global` mode.
   globalZoneSyncService:
@@ -91,6 +115,11 @@ controlPlane:
     requests:
       cpu: 100m
       memory: 256Mi
+  # Resource requests and limits of the `kube` container.
+  kubeResources:
+    requests:
+      cpu: 20m
+      memory: 64Mi
   # Additional environment variables for the control plane containers. `TORII_GLOBAL_*` and `TORII_ZONE_*` variables set
   # the flags of `torii global run` and `torii zone run`.
   envVars: {}
@@ -113,10 +142,10 @@ ingress:
   enabled: false
   # Number of zone ingress pods.
   replicas: 2
-  # Address that other zones connect to: the load balancer address of the zone ingress Service, or another address that
-  # routes to it. Required if `ingress.enabled` is `true`.
+  # Address that other zones connect to. If empty, the address and port come from the zone ingress Service: its load
+  # balancer, or each pod's node if its type is `NodePort`. Required if its type is `ClusterIP`.
   advertisedAddress: ""
-  # Port that other zones connect to at `ingress.advertisedAddress`.
+  # Port that other zones connect to at `ingress.advertisedAddress`. Used only if that address is set.
   advertisedPort: 10001
   # Name of a Secret with the zone ingress token in the key `token`. Issue the token with `torii generate zone-token
   # --zone NAME --scope ingress`. Required if `ingress.enabled` is `true`.

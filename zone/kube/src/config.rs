@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 use http::Uri;
 
+use crate::proxy::ProxySettings;
+
 /// Flags of `torii-kube run`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct KubeFlags {
@@ -32,9 +34,12 @@ pub(crate) struct KubeFlags {
         default_value = "https://torii-zone.torii-system:5678"
     )]
     pub(crate) xds_address: Uri,
-    /// Container image for proxies, with torii and Envoy
-    #[arg(long, env = "TORII_KUBE_PROXY_IMAGE", value_name = "IMAGE", default_value = concat!("torii-dp:", env!("CARGO_PKG_VERSION")))]
-    pub(crate) proxy_image: String,
+    #[command(flatten)]
+    pub(crate) proxy: ProxySettings,
+    /// Service in the control plane's namespace whose external address the zone ingress pods
+    /// advertise to other zones
+    #[arg(long, env = "TORII_KUBE_INGRESS_SERVICE", value_name = "NAME")]
+    pub(crate) ingress_service: Option<String>,
     /// CIDR from which the zone allocates VIPs, if it has its own. Must match --vip-cidr of
     /// `torii zone run`
     #[arg(

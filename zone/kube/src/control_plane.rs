@@ -106,6 +106,20 @@ impl ControlPlaneClient {
         found(self.rest.get(kind, &key.mesh, &key.name).await)
     }
 
+    /// Changes a resource that belongs to no mesh. Fails if another writer changes or deletes it
+    /// meanwhile.
+    pub(crate) async fn update(
+        &self,
+        kind: &Descriptor,
+        name: &str,
+        change: impl FnOnce(&mut Value),
+    ) -> Result<(), ControlPlaneError> {
+        let (mut resource, etag) = self.rest.get_with_etag(kind, "", name).await?;
+        change(&mut resource);
+        self.rest.replace(kind, "", name, &resource, etag).await?;
+        Ok(())
+    }
+
     /// Lists all resources of a kind, and returns a revision from which to watch for changes.
     pub(crate) async fn list(
         &self,

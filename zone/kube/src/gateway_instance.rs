@@ -18,6 +18,7 @@ mod reconcile;
 mod service;
 mod spec;
 mod status;
+mod template;
 #[cfg(test)]
 mod tests;
 mod token;

@@ -6,10 +6,11 @@
 mod exclusions;
 mod opt_in;
 mod patch;
+mod probe_path;
 mod probes;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use patch::{
-    InjectionResult, InjectionSettings, SECRET_ANNOTATION, SECRET_PREFIX, inject,
+    InjectionResult, InjectionSettings, SECRET_ANNOTATION, SECRET_PREFIX, TOKEN_GATE, inject,
 };

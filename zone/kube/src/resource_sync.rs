@@ -11,6 +11,7 @@ mod secret_type;
 mod served_condition;
 mod state;
 mod status_poll;
+mod tls_secrets;
 
 use controller::api_resource;
 pub(crate) use controller::{CONTROLLER, ResourceSyncContext, kinds, start, target_mode};

@@ -24,6 +24,7 @@ use crate::connections::ControlPlaneClients;
 use crate::control_plane::ConnectedControlPlane;
 use crate::events::EventRecorder;
 use crate::gateway_instance::{self, GatewaySettings, InstanceContext};
+use crate::ingress_address;
 use crate::injection::InjectionSettings;
 use crate::join_tokens;
 use crate::leader_election::LeaderElector;
@@ -276,6 +277,10 @@ impl Replica {
             },
             events: events.clone(),
         };
+        if let Some(service) = flags.ingress_service.clone() {
+            let (zone, origin) = (zone.client.clone(), context.origin.clone());
+            tasks.spawn(ingress_address::run(client.clone(), zone, origin, service));
+        }
         tasks.spawn(supervise(pods::CONTROLLER, move || {
             pods::start(context.clone())
         }));
@@ -340,7 +345,7 @@ async fn build_injector(
         namespaces: namespaces.store(),
         api: Api::all(client.clone()),
         settings: InjectionSettings {
-            image: flags.proxy_image.clone(),
+            proxy: flags.proxy.clone(),
             xds_address: xds_address(flags),
             native_sidecars: minor >= NATIVE_SIDECARS_MINOR,
             vip_cidr: flags.vip_cidr.clone(),
@@ -372,7 +377,7 @@ fn gateway_settings(
     cluster: String,
 ) -> GatewaySettings {
     GatewaySettings {
-        image: flags.proxy_image.clone(),
+        proxy: flags.proxy.clone(),
         cluster,
         zone: zone.status.name.clone(),
         xds_address: xds_address(flags),

@@ -11,14 +11,25 @@ umask 077
 context=$data_dir/kube.yaml
 token=$(sed -n 's/^    token: //p' "$context" 2> /dev/null || true)
 while [ -z "$token" ]; do token=$(torii global admin-token --valid-for 87600h) || sleep 1; done
+# The pod name resolves through /etc/hosts. GLOBAL_HOST is set if the node listens on loopback only.
+address=https://${GLOBAL_HOST:-$POD_NAME}:5682
 {
     echo "current: node"
     echo "contexts:"
     echo "  node:"
-    # The pod name resolves through /etc/hosts. GLOBAL_HOST is set if the node listens on loopback only.
-    echo "    address: https://${GLOBAL_HOST:-$POD_NAME}:5682"
+    echo "    address: $address"
     echo "    token: $token"
     echo "    ca: |"
     sed 's/^/      /' "$node_dir/ca.crt"
 } > "$context"
+# Only the node that bootstraps the cluster writes a context for the CLI, so write one for a node that has joined.
+cli_context=$HOME/.config/torii/context.yaml
+if [ ! -e "$cli_context" ]; then
+    until token=$(torii global admin-token --valid-for 87600h); do sleep 1; done
+    mkdir -p "${cli_context%/*}"
+    # The node keeps this CA file up to date during a CA rotation.
+    echo "{ current: global, contexts: { global: { address: '$address', token: $token, caFile: $node_dir/ca.crt } } }" \
+        > "$cli_context.new"
+    mv -n "$cli_context.new" "$cli_context"
+fi
 exec torii-kube run --control-plane-context "$context" "$@"

@@ -23,6 +23,10 @@
 {{ .Values.dataPlane.image.repository }}:{{ .Values.dataPlane.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
+{{- define "torii.dataPlanePullPolicy" -}}
+{{ .Values.dataPlane.image.pullPolicy | default .Values.image.pullPolicy }}
+{{- end }}
+
 {{- define "torii.selectorLabels" -}}
 app: {{ include "torii.controlPlaneName" . }}
 app.kubernetes.io/name: {{ include "torii.name" . }}
@@ -116,6 +120,8 @@ readinessProbe:
 {{- $sync := printf "%s-global-zone-sync" (include "torii.name" .) -}}
 {{- if eq (include "torii.mode" .) "global" -}}
 {{- $names = concat $names (list $sync (printf "%s.%s" $sync .Release.Namespace) (printf "%s.%s.svc" $sync .Release.Namespace)) -}}
+{{- /* The default of controlPlane.tls.kdsZoneClient.san, which must not depend on nameOverride. */ -}}
+{{- $names = append $names "torii-global-zone-sync" -}}
 {{- end -}}
-{{ join "," (concat $names .Values.controlPlane.san) }}
+{{ join "," (concat $names .Values.controlPlane.san | uniq) }}
 {{- end }}

@@ -128,6 +128,8 @@ spec:
           {{- else }}
           # The API listens on loopback only. Use `kubectl exec` or `kubectl port-forward` to reach it.
           command: [torii, global, run, --diagnostics-address, {{ $listenAddress | quote }}]
+          # The zone shares this pod's volume, so withholding private keys from it would protect nothing.
+          args: [{{ printf "--trusted-zone=%v" $controlPlane.zone | quote }}]
           ports:
             - { name: diagnostics, containerPort: 5680 }
           {{- end }}
@@ -165,6 +167,9 @@ spec:
             - run
             - --token-file=/var/run/secrets/torii.io/zone/token
             - --global-ca-file=/var/run/secrets/torii.io/global/ca.crt
+            {{- with $controlPlane.tls.kdsZoneClient.san }}
+            - --global-san={{ . }}
+            {{- end }}
           {{- else }}
           command: [sh, /scripts/zone.sh]
           args:
@@ -215,6 +220,15 @@ spec:
           {{- end }}
             - --xds-address=https://{{ $name }}.{{ .Release.Namespace }}:5678
             - --proxy-image={{ include "torii.dataPlaneImage" . }}
+            - --proxy-image-pull-policy={{ include "torii.dataPlanePullPolicy" . }}
+            {{- range .Values.imagePullSecrets }}
+            - --proxy-image-pull-secret={{ .name }}
+            {{- end }}
+            - {{ printf "--proxy-resources=%s" (toJson (.Values.dataPlane.sidecarContainer.resources | default dict)) | quote }}
+            - {{ printf "--init-resources=%s" (toJson (.Values.dataPlane.initContainer.resources | default dict)) | quote }}
+            {{- if and .Values.ingress.enabled (not .Values.ingress.advertisedAddress) }}
+            - --ingress-service={{ include "torii.name" . }}-ingress
+            {{- end }}
           {{- end }}
             - --webhook-service={{ $name }}
             - --webhook-configuration={{ $name }}-{{ .Release.Namespace }}
@@ -224,8 +238,7 @@ spec:
             - { name: webhook, containerPort: 5443 }
             - { name: kube-diag, containerPort: 5690 }
           {{- include "torii.probes" 5690 | nindent 10 }}
-          resources:
-            requests: { cpu: 20m, memory: 64Mi }
+          resources: {{- toYaml $controlPlane.kubeResources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }

@@ -36,7 +36,14 @@ rules:
     verbs: [update]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch]
+    # `patch` removes the scheduling gate of an injected pod, and labels the active control plane pod.
+    verbs: [get, list, watch, patch]
+  {{- if and .Values.ingress.enabled (eq .Values.ingress.service.type "NodePort") }}
+  # A zone ingress advertises the address of its node.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get]
+  {{- end }}
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch]
@@ -80,12 +87,6 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, update]
-{{- if eq (include "torii.mode" .) "zone" }}
-  # The leader labels its own pod so that the Service selects it.
-  - apiGroups: [""]
-    resources: [pods]
-    verbs: [patch]
-{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

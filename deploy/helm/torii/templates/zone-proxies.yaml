@@ -12,9 +12,11 @@
 {{- $token := required (printf "%s.tokenSecretName is required. Set it to the name of a Secret with the output of `torii generate zone-token --zone NAME --scope %s` in the key `token`" $kind $kind) $proxy.tokenSecretName }}
 {{- $port := ternary 10001 10002 (eq $kind "ingress") }}
 {{- $networking := dict "address" "$(INSTANCE_IP)" "port" $port }}
-{{- if eq $kind "ingress" }}
-{{- $address := required "ingress.advertisedAddress is required. Set it to the address that other zones connect to" $proxy.advertisedAddress }}
-{{- $networking = merge (dict "advertisedAddress" $address "advertisedPort" (int $proxy.advertisedPort)) $networking }}
+{{- /* Without an address, `torii-kube` copies the Service's address to each ZoneIngress. */}}
+{{- if $proxy.advertisedAddress }}
+{{- $networking = merge (dict "advertisedAddress" $proxy.advertisedAddress "advertisedPort" (int $proxy.advertisedPort)) $networking }}
+{{- else if and (eq $kind "ingress") (eq $proxy.service.type "ClusterIP") }}
+{{- fail "ingress.advertisedAddress is required if ingress.service.type is ClusterIP. Set it to the address that other zones connect to" }}
 {{- end }}
 {{- /* This label lets `torii-kube` delete the resource once its pod is gone. The zone cannot distinguish that from a partition. */}}
 {{- $labels := dict "torii.io/zone-namespace" (printf "%v.%s" $.Values.controlPlane.zone $.Release.Namespace | trunc 63 | trimAll "-.") }}
@@ -53,7 +55,7 @@ spec:
       containers:
         - name: {{ $kind }}
           image: {{ include "torii.dataPlaneImage" $ }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          imagePullPolicy: {{ include "torii.dataPlanePullPolicy" $ }}
           command: [torii, dp, run]
           args:
             - --cp-address=https://{{ $controlPlaneName }}.{{ $.Release.Namespace }}:5678
@@ -73,10 +75,13 @@ spec:
           # Wait until every Kubernetes node has stopped routing new connections to this pod.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
+          # The agent holds this request until the proxy is ready, because each failed probe is a Warning event.
           startupProbe:
-            httpGet: { path: /ready, port: 9902 }
+            httpGet: { path: "/ready?wait", port: 9902 }
+            initialDelaySeconds: 1
             periodSeconds: 1
-            failureThreshold: 300
+            timeoutSeconds: 25
+            failureThreshold: 30
           livenessProbe:
             httpGet: { path: /healthy, port: 9902 }
             failureThreshold: 12

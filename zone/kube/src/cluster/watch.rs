@@ -1,5 +1,5 @@
-//! Watches that retry forever, report every failure, and hold back readiness until they have
-//! listed their objects.
+//! Watches that retry forever, report every failure, and hold back readiness while their
+//! objects are incomplete or stale.
 
 use std::fmt::Debug;
 use std::future::ready;
@@ -28,6 +28,12 @@ pub(super) const WATCH_TIMEOUT_SECS: u32 = 60;
 /// up to a minute after an API server outage.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// How long a watch may keep failing before the process is not ready. An API server restart takes
+/// less.
+const FAILURE_TOLERANCE: Duration = Duration::from_secs(20);
+/// Time without a failure after which an idle watch has recovered. `kube` reports nothing when a
+/// watch resumes, so this must exceed the longest backoff plus the request timeout.
+const RECOVERY_TIME: Duration = Duration::from_secs(45);
 
 /// Keeps the process from being ready until it is released or dropped.
 pub(crate) struct ReadinessHold(Option<Blocker>);
@@ -67,8 +73,9 @@ pub(crate) fn watch_config() -> watcher::Config {
 
 /// Lists and watches objects. The stream never ends.
 ///
-/// From this call until the first complete list, the process is not ready. A missing CRD is
-/// reported but does not hold back readiness, because there are no objects to wait for.
+/// The process is not ready from this call until the first complete list, and while the watch keeps
+/// failing. A missing CRD is reported but does not affect readiness, because there are no objects
+/// to wait for.
 pub(crate) fn watch<K>(
     api: Api<Guarded<K>>,
     config: watcher::Config,
@@ -78,26 +85,76 @@ where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     let resource = resource_name(&api);
-    let mut hold = ReadinessHold::new(readiness, &format!("watch of {resource}"));
-    let observe = move |result: Result<GuardedEvent<K>, ApiError>| {
+    let mut health = WatchHealth::new(readiness, format!("watch of {resource}"));
+    let results = retry(resource.clone(), kube_watcher(api, config));
+    let results = tokio_stream::StreamExt::timeout(results, RECOVERY_TIME);
+    let observe = move |result| {
+        let Ok(result) = result else {
+            health.on_success();
+            return ready(None);
+        };
+        let result: Result<GuardedEvent<K>, ApiError> = result;
         match &result {
-            Ok(Event::Init) => {}
-            Ok(Event::InitDone) => hold.release(),
+            Ok(Event::Init) => health.is_listing = true,
+            Ok(Event::InitDone) => health.on_listed(),
             Ok(Event::InitApply(object) | Event::Apply(object) | Event::Delete(object)) => {
+                health.on_success();
                 telemetry::record_watch_event(&resource, object.0.is_ok());
                 if let Err(error) = &object.0 {
                     let (namespace, name) = namespaced_name(object);
                     tracing::warn!(resource, namespace, name, %error, "ignoring an object that cannot be decoded; fix or delete it");
                 }
             }
-            Err(error) if error.is_not_found() => hold.release(),
-            Err(error) => hold.explain(&error.to_string()),
+            Err(error) if error.is_not_found() => health.on_listed(),
+            Err(error) => health.on_failure(&error.to_string()),
         }
         ready(result.ok())
     };
-    retry(resource_name(&api), kube_watcher(api, config))
-        .filter_map(observe)
-        .boxed()
+    results.filter_map(observe).boxed()
+}
+
+/// Holds back readiness while a watch's cache is incomplete or stale.
+struct WatchHealth {
+    readiness: Readiness,
+    name: String,
+    hold: Option<ReadinessHold>,
+    /// Whether a list has started and not completed.
+    is_listing: bool,
+    /// Time of the first failure since the last success.
+    failing_since: Option<Instant>,
+}
+
+impl WatchHealth {
+    fn new(readiness: &Readiness, name: String) -> Self {
+        Self {
+            readiness: readiness.clone(),
+            hold: Some(ReadinessHold::new(readiness, &name)),
+            name,
+            is_listing: true,
+            failing_since: None,
+        }
+    }
+
+    fn on_listed(&mut self) {
+        self.is_listing = false;
+        self.on_success();
+    }
+
+    fn on_success(&mut self) {
+        if !self.is_listing {
+            (self.hold, self.failing_since) = (None, None);
+        }
+    }
+
+    fn on_failure(&mut self, reason: &str) {
+        let since = self.failing_since.get_or_insert_with(Instant::now);
+        if self.hold.is_none() && since.elapsed() >= FAILURE_TOLERANCE {
+            self.hold = Some(ReadinessHold::new(&self.readiness, &self.name));
+        }
+        if let Some(hold) = &self.hold {
+            hold.explain(reason);
+        }
+    }
 }
 
 /// Watches one object, which is `None` while it does not exist. The stream never ends.
@@ -177,6 +234,8 @@ impl utils::Backoff for WatchBackoff {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
     use axum::Router;
     use http::StatusCode;
     use k8s_openapi::api::core::v1::Pod;
@@ -196,5 +255,40 @@ mod tests {
         assert_eq!(readiness.status(), [blocker.into()]);
         drop(events);
         assert!(readiness.is_ready());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn watch_that_keeps_failing_after_list_holds_back_readiness_until_it_recovers() {
+        static IS_FORBIDDEN: AtomicBool = AtomicBool::new(true);
+        let respond = async |uri: http::Uri| {
+            if !uri.query().unwrap().contains("watch=true") {
+                return (
+                    StatusCode::OK,
+                    r#"{ "metadata": { "resourceVersion": "1" }, "items": [] }"#,
+                );
+            }
+            if IS_FORBIDDEN.load(Ordering::Relaxed) {
+                let status =
+                    r#"{ "kind": "Status", "status": "Failure", "code": 403, "message": "no" }"#;
+                return (StatusCode::FORBIDDEN, status);
+            }
+            // An idle watch that ends normally.
+            tokio::time::sleep(Duration::from_secs(20)).await;
+            (StatusCode::OK, "")
+        };
+        let client = stub_client(Router::new().fallback(respond));
+        let readiness = Readiness::new();
+        let events = watch::<Pod>(Api::all(client), watch_config(), &readiness);
+        tokio::spawn(events.count());
+        let is_ready_after = async |seconds| {
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            readiness.is_ready()
+        };
+        assert!(is_ready_after(15).await, "a short failure is tolerated");
+        for _ in 0..10 {
+            assert!(!is_ready_after(20).await);
+        }
+        IS_FORBIDDEN.store(false, Ordering::Relaxed);
+        assert!(is_ready_after(50).await);
     }
 }

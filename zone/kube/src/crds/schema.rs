@@ -3,7 +3,8 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSON, JSONSchemaProps, JSONSchemaPropsOrArray,
 };
-use schemars::{Schema, SchemaGenerator, json_schema};
+use schemars::transform::{RecursiveTransform, Transform as _};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::json;
 
 /// Pattern of a Kubernetes resource quantity.
@@ -121,6 +122,14 @@ pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
 /// Schema of an object field that the API server neither validates nor prunes.
 pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
+}
+
+/// Schema of a Kubernetes type without its descriptions, which would be most of the CRD.
+pub(crate) fn undocumented<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+    let mut schema = generator.subschema_for::<T>();
+    let remove_description = |schema: &mut Schema| drop(schema.remove("description"));
+    RecursiveTransform(remove_description).transform(&mut schema);
+    schema
 }
 
 /// Schema of a `ResourceRequirements` field. The one from `k8s_openapi` accepts any string as a

@@ -116,8 +116,18 @@ impl DeploymentInput<'_> {
 
     fn pod_spec(&self) -> PodSpec {
         let template = &self.instance.spec.pod_template.spec;
+        let mut pull_secrets = template.image_pull_secrets.clone();
+        self.settings.proxy.add_pull_secrets(&mut pull_secrets);
         PodSpec {
             containers: vec![self.container()],
+            image_pull_secrets: Some(pull_secrets).filter(|secrets| !secrets.is_empty()),
+            node_selector: template.node_selector.clone(),
+            affinity: template.affinity.clone(),
+            tolerations: template.tolerations.clone(),
+            topology_spread_constraints: template.topology_spread_constraints.clone(),
+            priority_class_name: template.priority_class_name.clone(),
+            runtime_class_name: template.runtime_class_name.clone(),
+            scheduler_name: template.scheduler_name.clone(),
             service_account_name: Some(template.service_account_name.clone())
                 .filter(|name| !name.is_empty()),
             // The gateway authenticates with its own narrowly scoped token.
@@ -175,7 +185,7 @@ impl DeploymentInput<'_> {
             },
         });
         let common = ProxyContainer {
-            image: &self.settings.image,
+            settings: &self.settings.proxy,
             xds_address: &self.settings.xds_address,
             annotations: self.proxy_annotations,
         };

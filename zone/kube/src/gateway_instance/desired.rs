@@ -13,12 +13,13 @@ use super::spec::{GatewayInstance, InstanceStatus};
 use super::status::build_status;
 use super::token::TokenAnnotation;
 use crate::control_plane::ProxyKeys;
+use crate::proxy::ProxySettings;
 
 /// Settings shared by all instances in a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct GatewaySettings {
-    /// Container image with `torii` and Envoy.
-    pub(crate) image: String,
+    /// Image and default resources of the gateway container.
+    pub(crate) proxy: ProxySettings,
     /// Unique cluster ID.
     pub(crate) cluster: String,
     /// Name of the zone.

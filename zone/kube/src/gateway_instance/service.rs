@@ -28,6 +28,8 @@ pub(super) fn build_service(instance: &GatewayInstance, gateway: &GatewayPorts) 
         node_port: Some(*port).filter(|_| service_type == ServiceType::NodePort),
         ..ServicePort::default()
     };
+    let spec = &template.spec;
+    let non_empty = |value: &String| (!value.is_empty()).then(|| value.clone());
     Service {
         metadata: ObjectMeta {
             name: Some(instance.name().to_owned()),
@@ -41,10 +43,14 @@ pub(super) fn build_service(instance: &GatewayInstance, gateway: &GatewayPorts) 
             type_: Some(service_type.as_str().to_owned()),
             selector: Some(selector(instance)),
             ports: Some(gateway.ports.iter().map(port).collect()),
-            load_balancer_ip: Some(template.spec.load_balancer_ip.clone())
-                .filter(|address| !address.is_empty()),
-            ip_family_policy: Some(template.spec.ip_family_policy.clone())
-                .filter(|policy| !policy.is_empty()),
+            load_balancer_ip: non_empty(&spec.load_balancer_ip),
+            ip_family_policy: non_empty(&spec.ip_family_policy),
+            external_traffic_policy: non_empty(&spec.external_traffic_policy),
+            internal_traffic_policy: non_empty(&spec.internal_traffic_policy),
+            session_affinity: non_empty(&spec.session_affinity),
+            load_balancer_class: non_empty(&spec.load_balancer_class),
+            load_balancer_source_ranges: spec.load_balancer_source_ranges.clone(),
+            allocate_load_balancer_node_ports: spec.allocate_load_balancer_node_ports,
             ..ServiceSpec::default()
         }),
         status: None,

@@ -14,6 +14,7 @@ use serde_json::Value;
 use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 
+use super::template::{PodTemplate, ServiceTemplate};
 use crate::crds::{GROUP, VERSION, schema};
 use crate::proxy::ProxyAnnotations;
 
@@ -126,74 +127,6 @@ impl ServiceType {
     }
 }
 
-/// Additional annotations and labels.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(default)]
-pub(crate) struct TemplateMeta {
-    pub(crate) annotations: BTreeMap<String, String>,
-    pub(crate) labels: BTreeMap<String, String>,
-}
-
-/// Additional Service settings.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(default)]
-pub(crate) struct ServiceTemplate {
-    pub(crate) metadata: TemplateMeta,
-    pub(crate) spec: ServiceTemplateSpec,
-}
-
-/// Fields of the Service's spec.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(default)]
-pub(crate) struct ServiceTemplateSpec {
-    /// Address to request from the load balancer.
-    #[serde(rename = "loadBalancerIP", skip_serializing_if = "String::is_empty")]
-    pub(crate) load_balancer_ip: String,
-    /// IP families of the Service. If unset, the field is left to Kubernetes or another manager.
-    #[serde(rename = "ipFamilyPolicy", skip_serializing_if = "String::is_empty")]
-    #[schemars(extend("enum" = ["SingleStack", "PreferDualStack", "RequireDualStack"]))]
-    pub(crate) ip_family_policy: String,
-}
-
-/// Additional pod settings.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(default)]
-pub(crate) struct PodTemplate {
-    pub(crate) metadata: TemplateMeta,
-    pub(crate) spec: PodTemplateSpec,
-}
-
-/// Fields of the pod's spec.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct PodTemplateSpec {
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub(crate) service_account_name: String,
-    pub(crate) security_context: PodTemplateSecurity,
-    pub(crate) container: PodTemplateContainer,
-}
-
-/// Security context of the pod.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct PodTemplateSecurity {
-    pub(crate) fs_group: Option<i64>,
-}
-
-/// Additional container settings.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct PodTemplateContainer {
-    pub(crate) security_context: ContainerTemplateSecurity,
-}
-
-/// Security context of the container.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct ContainerTemplateSecurity {
-    pub(crate) read_only_root_filesystem: Option<bool>,
-}
-
 /// Observed state of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(remote = "Self", rename_all = "camelCase", default)]
@@ -247,14 +180,17 @@ impl GatewayInstance {
         self.proxy_annotations().map(drop)
     }
 
-    /// Parses the annotations that configure the gateway proxies.
+    /// Validates the spec, and parses the annotations that configure the gateway proxies.
     ///
     /// # Errors
     /// Returns a message that names the invalid field or annotation.
     pub(super) fn proxy_annotations(&self) -> Result<ProxyAnnotations, String> {
         match &self.spec.parse_error {
             Some(reason) => Err(reason.clone()),
-            None => ProxyAnnotations::parse(|key| self.annotation(key)),
+            None => {
+                (self.spec.service_template.spec).check_type(self.spec.service_type)?;
+                ProxyAnnotations::parse(|key| self.annotation(key))
+            }
         }
     }
 

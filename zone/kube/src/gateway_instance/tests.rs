@@ -1,6 +1,7 @@
 //! Tests the MeshGatewayInstance rules and edge cases in kubernetes §1 and §C.
 
 mod status;
+mod templates;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
@@ -11,6 +12,7 @@ use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::ObservedService;
 use super::spec::{GatewayInstance, InstanceStatus};
 use crate::control_plane::ProxyKeys;
+use crate::proxy::ProxySettings;
 
 fn now() -> Timestamp {
     "2026-12-20T12:00:00Z".parse().unwrap()
@@ -18,7 +20,7 @@ fn now() -> Timestamp {
 
 fn settings() -> GatewaySettings {
     GatewaySettings {
-        image: "torii-dp:1".to_owned(),
+        proxy: ProxySettings::from_flags(&["--proxy-image=torii-dp:1"]),
         cluster: "c-1".to_owned(),
         zone: "east".to_owned(),
         xds_address: "https://torii-zone.torii-system:5678".to_owned(),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation};
 use k8s_openapi::api::core::v1::{
-    Capabilities, Container, EmptyDirVolumeSource, Namespace, ResourceRequirements,
+    Capabilities, Container, EmptyDirVolumeSource, LocalObjectReference, Namespace,
     SecretVolumeSource, SecurityContext, Volume,
 };
 use kube::ResourceExt as _;
@@ -22,13 +22,18 @@ use super::opt_in::{
 use super::probes::{RewrittenProbes, rewrite_probes};
 use crate::gateway_instance::resolve_mesh;
 use crate::pods::{SIDECAR, StringMap, parse_bool};
-use crate::proxy::{IDENTITY_DIR, PROXY_UID, ProxyAnnotations, ProxyContainer, mount, quantities};
+use crate::proxy::{
+    IDENTITY_DIR, PROXY_UID, ProxyAnnotations, ProxyContainer, ProxySettings, mount,
+};
 
 /// Annotation with the name of the Secret that holds the sidecar's token.
 pub(crate) const SECRET_ANNOTATION: &str = "torii.io/proxy-secret";
 /// Name prefix of sidecar token Secrets. Other Secrets are never written, regardless of the pod's
 /// annotation.
 pub(crate) const SECRET_PREFIX: &str = "torii-proxy-";
+/// Scheduling gate that holds a pod until its token Secret exists. The kubelet would otherwise
+/// report a failed mount.
+pub(crate) const TOKEN_GATE: &str = "torii.io/proxy-token";
 
 /// Sidecar ports that receive redirected traffic.
 const INBOUND_PORT: u16 = 15006;
@@ -37,10 +42,10 @@ const IDENTITY_VOLUME: &str = "kuma-sidecar-identity";
 const TMP_VOLUME: &str = "kuma-sidecar-tmp";
 
 /// Cluster-wide injection settings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct InjectionSettings {
-    /// Container image with `torii` and Envoy.
-    pub(crate) image: String,
+    /// Image and resources of the injected containers.
+    pub(crate) proxy: ProxySettings,
     /// URL of the zone's xDS port.
     pub(crate) xds_address: String,
     /// Whether the cluster supports native sidecars (init containers with `restartPolicy: Always`).
@@ -148,12 +153,26 @@ impl SidecarInjector<'_> {
             let path = PointerBuf::from_tokens(path);
             PatchOperation::Add(AddOperation { path, value })
         };
-        let patch = Patch(vec![
+        let mut patch = Patch(vec![
             add(["metadata", "annotations"], json!(annotations)),
             add(["spec", "volumes"], volumes.into()),
             add(["spec", "initContainers"], all_init_containers.into()),
             add(["spec", "containers"], containers),
         ]);
+        let pull_secrets = serde_json::from_value(pod["spec"]["imagePullSecrets"].clone());
+        let mut pull_secrets: Vec<LocalObjectReference> = pull_secrets.unwrap_or_default();
+        self.settings.proxy.add_pull_secrets(&mut pull_secrets);
+        if !pull_secrets.is_empty() {
+            (patch.0).push(add(["spec", "imagePullSecrets"], json!(pull_secrets)));
+        }
+        // The API server rejects scheduling gates on a pod that names its node.
+        if pod["spec"]["nodeName"].is_null() {
+            let gates = pod["spec"]["schedulingGates"].as_array();
+            let mut gates = gates.cloned().unwrap_or_default();
+            gates.retain(|gate| gate["name"] != TOKEN_GATE);
+            gates.push(json!({ "name": TOKEN_GATE }));
+            (patch.0).push(add(["spec", "schedulingGates"], gates.into()));
+        }
         let mut warnings = probes.warnings;
         warnings.extend(bypass_warning(pod));
         Ok((patch, warnings))
@@ -206,7 +225,7 @@ impl SidecarInjector<'_> {
         probes: &[String],
     ) -> Container {
         let common = ProxyContainer {
-            image: &self.settings.image,
+            settings: &self.settings.proxy,
             xds_address: &self.settings.xds_address,
             annotations: proxy_annotations,
         };
@@ -215,11 +234,9 @@ impl SidecarInjector<'_> {
             format!("--mesh={}", self.mesh),
             format!("--redirect-outbound-port={OUTBOUND_PORT}"),
         ];
-        args.extend(
-            probes
-                .iter()
-                .map(|probe| format!("--application-probe={probe}")),
-        );
+        // The kubelet expands `$(NAME)` and `$$` in arguments, but not in a probe's path.
+        let probes = probes.iter().map(|probe| probe.replace('$', "$$"));
+        args.extend(probes.map(|probe| format!("--application-probe={probe}")));
         let mounts = [
             mount(IDENTITY_VOLUME, IDENTITY_DIR, true),
             mount(TMP_VOLUME, "/tmp", false),
@@ -252,18 +269,15 @@ impl SidecarInjector<'_> {
         arguments.extend(exclusion_flags(annotations)?);
         Ok(Container {
             name: "kuma-init".to_owned(),
-            image: Some(self.settings.image.clone()),
+            image: Some(self.settings.proxy.image.clone()),
+            image_pull_policy: Some(self.settings.proxy.pull_policy.clone()),
             command: Some(
                 ["torii", "install", "transparent-proxy"]
                     .map(str::to_owned)
                     .into(),
             ),
             args: Some(arguments),
-            resources: Some(ResourceRequirements {
-                requests: Some(quantities(&[("cpu", "20m"), ("memory", "20Mi")])),
-                limits: Some(quantities(&[("memory", "64Mi")])),
-                claims: None,
-            }),
+            resources: Some(self.settings.proxy.init_resources.clone()),
             security_context: Some(SecurityContext {
                 allow_privilege_escalation: Some(false),
                 capabilities: Some(Capabilities {

@@ -2,10 +2,14 @@
 //!
 //! The kubelet has no mesh certificate, so a sidecar that requires mTLS would reject its probes.
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
+use super::probe_path::request_target;
 use crate::proxy::READINESS_PORT;
 
+/// Maximum length of a forwarded probe, which is well below the agent's limit for a request target.
+const MAX_PROBE_BYTES: usize = 8 << 10;
 /// JSON pointers to a container's probes and lifecycle hooks.
 const PROBE_POINTERS: [&str; 5] = [
     "/livenessProbe",
@@ -18,7 +22,7 @@ const PROBE_POINTERS: [&str; 5] = [
 /// Rewritten probes, and warnings about probes that still go through the sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RewrittenProbes {
-    /// `PORT/PATH` of each HTTP probe, or `PORT` for a TCP probe.
+    /// The `--application-probe` value of each rewritten probe.
     pub(super) allowed: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
@@ -33,41 +37,73 @@ pub(super) fn rewrite_probes(lists: [&mut Value; 2]) -> RewrittenProbes {
             let Some(probe) = container.pointer_mut(pointer) else {
                 continue;
             };
-            let port = |port_ref: &Value| match port_ref.as_str() {
-                None => port_ref.as_u64(),
-                Some(name) => {
-                    let mut ports = ports.as_array().into_iter().flatten();
-                    ports.find(|port| port["name"] == name)?["containerPort"].as_u64()
+            match forwarded_probe(probe, &ports) {
+                Ok(None) => {}
+                Ok(Some(allowed)) => {
+                    if let Some(probe) = probe.as_object_mut() {
+                        probe.retain(|field, _| field != "tcpSocket" && field != "grpc");
+                    }
+                    let http_get = &mut probe["httpGet"];
+                    http_get["path"] = format!("/{allowed}").into();
+                    http_get["port"] = json!(READINESS_PORT);
+                    if let Some(scheme) = http_get.get_mut("scheme") {
+                        *scheme = "HTTP".into();
+                    }
+                    if !rewritten.allowed.contains(&allowed) {
+                        rewritten.allowed.push(allowed);
+                    }
                 }
-            };
-            let (http_get, tcp_socket) = (&probe["httpGet"], &probe["tcpSocket"]);
-            let is_plain = http_get["host"].is_null() && http_get["scheme"] != "HTTPS";
-            let allowed = if let Some(port) = port(&http_get["port"]).filter(|_| is_plain) {
-                let path = http_get["path"].as_str().unwrap_or("/");
-                let slash = if path.starts_with('/') { "" } else { "/" };
-                Some(format!("{port}{slash}{path}"))
-            } else {
-                // TCP probes need a rewrite too, because the sidecar accepts connections even if
-                // the application is not listening.
-                let port = port(&tcp_socket["port"]).filter(|_| tcp_socket["host"].is_null());
-                port.map(|port| port.to_string())
-            };
-            if let Some(allowed) = allowed {
-                if let Some(probe) = probe.as_object_mut() {
-                    probe.remove("tcpSocket");
+                Err(cause) => {
+                    let field = pointer.rsplit('/').next().unwrap_or_default();
+                    rewritten.warnings.push(format!(
+                        "{field} of container {name} goes through the sidecar and fails in a mesh with mTLS, because {cause}. Change that, or use exec"
+                    ));
                 }
-                probe["httpGet"]["path"] = format!("/{allowed}").into();
-                probe["httpGet"]["port"] = json!(READINESS_PORT);
-                if !rewritten.allowed.contains(&allowed) {
-                    rewritten.allowed.push(allowed);
-                }
-            } else if !probe["grpc"].is_null() || http_get["scheme"] == "HTTPS" {
-                let field = pointer.rsplit('/').next().unwrap_or_default();
-                rewritten.warnings.push(format!(
-                    "{field} of container {name} goes through the sidecar and fails in a mesh with mTLS. Use httpGet without TLS, or exec"
-                ));
             }
         }
     }
     rewritten
+}
+
+/// Returns the `--application-probe` value for a probe, or `None` if it does not connect to a port
+/// of the pod. `ports` are the container's ports.
+///
+/// # Errors
+/// Returns the reason why `torii dp run` cannot forward the probe.
+fn forwarded_probe(probe: &Value, ports: &Value) -> Result<Option<String>, &'static str> {
+    let port = |action: &Value| {
+        let mut ports = ports.as_array().into_iter().flatten();
+        let number = match action["port"].as_str() {
+            None => &action["port"],
+            Some(name) => &ports.find(|port| port["name"] == name)?["containerPort"],
+        };
+        number.as_u64().filter(|_| action["host"].is_null())
+    };
+    let (http_get, grpc) = (&probe["httpGet"], &probe["grpc"]);
+    let forwarded = if let Some(port) = port(http_get) {
+        if http_get["protocol"] == "HTTP2" {
+            return Err("it uses HTTP/2");
+        }
+        let is_tls = http_get["scheme"] == "HTTPS";
+        let prefix = if is_tls { "https/" } else { "" };
+        let target = request_target(http_get["path"].as_str().unwrap_or_default());
+        format!("{prefix}{port}{target}")
+    } else if let Some(port) = port(grpc) {
+        if grpc["mode"] == "TLS" {
+            return Err("it uses gRPC over TLS");
+        }
+        let service = grpc["service"].as_str().unwrap_or_default();
+        let service = utf8_percent_encode(service, NON_ALPHANUMERIC);
+        format!("grpc/{port}/{service}")
+    } else if let Some(port) = port(&probe["tcpSocket"]) {
+        // TCP probes need a rewrite too, because the sidecar accepts connections even if the
+        // application is not listening.
+        port.to_string()
+    } else {
+        return Ok(None);
+    };
+    if forwarded.len() > MAX_PROBE_BYTES {
+        return Err("its path or service name is too long");
+    }
+    Ok(Some(forwarded))
 }

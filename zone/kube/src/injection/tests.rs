@@ -1,11 +1,12 @@
 use k8s_openapi::api::core::v1::Namespace;
 use serde_json::{Value, json};
 
-use super::{InjectionResult, InjectionSettings};
+use super::{InjectionResult, InjectionSettings, TOKEN_GATE};
+use crate::proxy::ProxySettings;
 
 fn settings() -> InjectionSettings {
     InjectionSettings {
-        image: "torii-dp".to_owned(),
+        proxy: ProxySettings::from_flags(&["--proxy-image=torii-dp"]),
         xds_address: "https://torii-zone.torii-system:5678".to_owned(),
         native_sidecars: true,
         vip_cidr: None,
@@ -125,10 +126,10 @@ fn spaces_are_removed_from_vip_cidr() {
 }
 
 #[test]
-fn http_probes_are_rewritten_and_grpc_probes_warn() {
+fn hooks_are_rewritten_and_unsupported_probes_warn() {
     let add_probes = |pod: &mut Value| {
         let web = &mut pod["spec"]["containers"][0];
-        web["startupProbe"] = json!({ "grpc": { "port": 9000 } });
+        web["startupProbe"] = json!({ "grpc": { "port": 9000, "mode": "TLS" } });
         web["lifecycle"] = json!({ "preStop": { "httpGet": { "port": 8080, "path": "leave" } } });
     };
     let (with_proxy, warnings) = patched(&pod(add_probes));
@@ -171,6 +172,92 @@ fn tcp_probes_are_rewritten() {
     let proxy = pod["spec"]["initContainers"][1]["args"].to_string();
     assert!(proxy.contains(r#""--application-probe=8080""#), "{proxy}");
     assert!(warnings.is_empty());
+}
+
+#[test]
+fn https_and_grpc_probes_are_rewritten() {
+    let (pod, warnings) = patched(&pod(|pod| {
+        let web = &mut pod["spec"]["containers"][0];
+        web["readinessProbe"] = json!({ "grpc": { "port": 9000, "service": "a.B c" } });
+        web["livenessProbe"]["httpGet"]["scheme"] = "HTTPS".into();
+    }));
+    let web = &pod["spec"]["containers"][0];
+    let grpc = json!({ "httpGet": { "port": 9902, "path": "/grpc/9000/a%2EB%20c" } });
+    assert_eq!(web["readinessProbe"], grpc);
+    let https = json!({ "port": 9902, "path": "/https/8080/", "scheme": "HTTP" });
+    assert_eq!(web["livenessProbe"]["httpGet"], https);
+    assert!(warnings.is_empty());
+}
+
+#[test]
+fn agent_accepts_sidecar_arguments_for_any_probe() {
+    let characters = (0..=0x80_u8).map(char::from);
+    let texts = characters.flat_map(|c| [format!("/a{c}b"), format!("/a?b{c}c"), c.to_string()]);
+    let others = [
+        "/$(INSTANCE_IP)".to_owned(),
+        "/$$".to_owned(),
+        "/a".repeat(40_000),
+    ];
+    for text in texts.chain(others) {
+        let (pod, warnings) = patched(&pod(|pod| {
+            let web = &mut pod["spec"]["containers"][0];
+            web["livenessProbe"]["httpGet"]["path"] = text.as_str().into();
+            web["readinessProbe"] = json!({ "grpc": { "port": 9000, "service": text } });
+        }));
+        // Expands variables as the kubelet does.
+        let expand = |argument: &Value| {
+            let parts = argument.as_str().unwrap().split("$$");
+            let parts = parts.map(|part| part.replace("$(INSTANCE_IP)", "10.0.0.7"));
+            parts.collect::<Vec<_>>().join("$")
+        };
+        let arguments = pod["spec"]["initContainers"][1]["args"].as_array().unwrap();
+        let arguments: Vec<String> = arguments.iter().map(expand).collect();
+        let command = clap::Command::new("run").no_binary_name(true);
+        let command = <torii_agent::AgentFlags as clap::Args>::augment_args(command);
+        if let Err(error) = command.try_get_matches_from(&arguments) {
+            panic!("{text:?}: {error}");
+        }
+        assert_eq!(warnings.is_empty(), text.len() < 100);
+        if warnings.is_empty() {
+            let path = &pod["spec"]["containers"][0]["livenessProbe"]["httpGet"]["path"];
+            let flag = format!("--application-probe={}", &path.as_str().unwrap()[1..]);
+            assert!(arguments.contains(&flag), "{flag}: {arguments:?}");
+        }
+    }
+}
+
+#[test]
+fn injected_containers_use_pull_settings_and_resources() {
+    let settings = InjectionSettings {
+        proxy: ProxySettings::from_flags(&[
+            "--proxy-image-pull-policy=Never",
+            "--proxy-image-pull-secret=shared,own",
+            r#"--proxy-resources={"limits":{"cpu":0.5,"memory":"0"}}"#,
+            r#"--init-resources={"limits":{"cpu":"100m"}}"#,
+        ]),
+        ..settings()
+    };
+    let mut pod = pod(|pod| pod["spec"]["imagePullSecrets"] = json!([{ "name": "own" }]));
+    let InjectionResult::Patched(patch, _) = inject(&pod, &namespace("enabled"), &settings) else {
+        panic!("the pod was not injected");
+    };
+    json_patch::patch(&mut pod, &patch).unwrap();
+    let secrets = json!([{ "name": "own" }, { "name": "shared" }]);
+    assert_eq!(pod["spec"]["imagePullSecrets"], secrets);
+    for (index, cpu) in [(0, "100m"), (1, "0.5")] {
+        let container = &pod["spec"]["initContainers"][index];
+        assert_eq!(container["imagePullPolicy"], "Never");
+        assert_eq!(container["resources"], json!({ "limits": { "cpu": cpu } }));
+    }
+}
+
+#[test]
+fn pod_is_gated_unless_it_names_its_node() {
+    let gates = |pod: Value| patched(&pod).0["spec"]["schedulingGates"].take();
+    let queued = pod(|pod| pod["spec"]["schedulingGates"] = json!([{ "name": "queue" }]));
+    let expected = json!([{ "name": "queue" }, { "name": TOKEN_GATE }]);
+    assert_eq!(gates(queued), expected);
+    assert!(gates(pod(|pod| pod["spec"]["nodeName"] = "a".into())).is_null());
 }
 
 #[test]
@@ -267,6 +354,8 @@ fn unsupported_pods_are_rejected_with_reason() {
         ("kuma.io/gateway", "provided"),
         ("kuma.io/container-patches", "a"),
         ("kuma.io/sidecar-drain-time", "soon"),
+        ("kuma.io/sidecar-drain-time", "9223372036.5s"),
+        ("kuma.io/envoy-log-level", "verbose"),
         ("traffic.kuma.io/exclude-inbound-ports", "http"),
         // Each of these would make the init container crash-loop.
         ("traffic.kuma.io/exclude-inbound-ports", "443,"),

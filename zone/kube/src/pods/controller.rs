@@ -1,6 +1,6 @@
 //! Controller loop that syncs pods to Dataplanes, and Services to KubernetesServices, in the zone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -27,6 +27,7 @@ use crate::cluster::{
 };
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
 use crate::events::EventRecorder;
+use crate::mesh_ca::{CA_UNAVAILABLE, CaErrorsByMesh, poll_ca_errors};
 use crate::resource_sync::{ApplyResult, ClusterOrigin, SyncState};
 use crate::telemetry;
 
@@ -58,6 +59,7 @@ enum ControllerEvent {
     Cluster(CacheEvent),
     ControlPlane(WatchEvent),
     Keys(ProxyKeys),
+    CaErrors(CaErrorsByMesh),
 }
 
 /// Queue of events, and of Services that need `service-upstream` annotations.
@@ -79,6 +81,8 @@ pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
     }
     let sink = queue.sink(ControllerEvent::Keys);
     queue.spawn(context.zone.clone().watch_keys(sink));
+    let sink = queue.sink(ControllerEvent::CaErrors);
+    queue.spawn(poll_ca_errors(context.zone.clone(), sink));
     // Watch Meshes too, so that pods waiting for their mesh are retried.
     const KINDS: &[&str] = &[
         Dataplane::DESCRIPTOR.name,
@@ -131,6 +135,8 @@ struct PodController {
     startup_gc_done: bool,
     /// Last reported problem of each pod.
     problems: BTreeMap<NamespacedName, String>,
+    /// UIDs of the pods that have an Event about the current CA error of their mesh.
+    without_ca: BTreeSet<Option<String>>,
     tokens: PodTokenIssuer,
     events: EventRecorder,
 }
@@ -150,6 +156,7 @@ impl PodController {
             synced: false,
             startup_gc_done: false,
             problems: BTreeMap::new(),
+            without_ca: BTreeSet::new(),
             tokens: PodTokenIssuer::default(),
             events: context.events.clone(),
         }
@@ -177,6 +184,7 @@ impl PodController {
             ControllerEvent::Keys(keys) => {
                 return self.tokens.update_keys(keys, self.cache.pod_ids());
             }
+            ControllerEvent::CaErrors(errors) => return self.report_ca_errors(&errors),
             ControllerEvent::Cluster(cache_event) => self.cache.update(cache_event),
         };
         for (key, kind) in orphaned {
@@ -214,6 +222,21 @@ impl PodController {
         }
         self.synced = true;
         self.sync.mark_listed(kind);
+    }
+
+    /// Records an Event for each running pod whose proxy cannot get a certificate.
+    fn report_ca_errors(&mut self, errors: &CaErrorsByMesh) {
+        let reported = std::mem::take(&mut self.without_ca);
+        let ids = self.cache.pod_ids();
+        for pod in ids.iter().filter_map(|id| self.cache.pod(id)) {
+            let is_in_mesh = !pod.is_not_running() && pod.zone_proxy_kind().is_none();
+            if is_in_mesh && let Some(message) = errors.get(&self.cache.mesh(&pod)) {
+                if !reported.contains(&pod.metadata.uid) {
+                    (self.events).record(&pod.object_ref(&()), true, CA_UNAVAILABLE, message);
+                }
+                self.without_ca.insert(pod.metadata.uid.clone());
+            }
+        }
     }
 
     /// Decides what to do with a pod's Dataplane, and records an Event for each new problem.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::{Pod, PodSchedulingGate, Service};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::core::ObjectMeta;
 use kube::{Resource, ResourceExt as _};
@@ -26,12 +26,13 @@ pub(super) struct SlimPod {
     pub(super) status: SlimPodStatus,
 }
 
-/// Containers of a pod.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// Containers and scheduling gates of a pod.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimPodSpec {
     pub(super) containers: Vec<SlimContainer>,
     pub(super) init_containers: Vec<SlimContainer>,
+    pub(super) scheduling_gates: Vec<PodSchedulingGate>,
 }
 
 /// A container.

@@ -47,7 +47,7 @@ impl PodOrigin {
 
     /// Returns the namespace and name of the pod whose proxy registered a resource, or `None` if it
     /// is not a pod of this cluster.
-    pub(super) fn registered_by(
+    pub(crate) fn registered_by(
         &self,
         kind: &Descriptor,
         resource: &Value,

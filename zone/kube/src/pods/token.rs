@@ -11,7 +11,7 @@ use kube::{Resource as _, ResourceExt as _};
 use super::observed::SlimPod;
 use crate::cluster::{FIELD_MANAGER, MANAGED_BY_LABEL};
 use crate::control_plane::{ProxyKey, ProxyKeys};
-use crate::injection::{SECRET_ANNOTATION, SECRET_PREFIX};
+use crate::injection::{SECRET_ANNOTATION, SECRET_PREFIX, TOKEN_GATE};
 use crate::proxy::{CA_FILE, TOKEN_FILE};
 
 /// Token lifetime. A token is renewed after half of it.
@@ -31,6 +31,12 @@ impl SlimPod {
         let name = self.annotations().get(SECRET_ANNOTATION)?;
         // Permission to create pods must not allow overwriting other Secrets.
         name.starts_with(SECRET_PREFIX).then_some(name.as_str())
+    }
+
+    /// Returns `true` if the pod cannot be scheduled until it has a token.
+    pub(super) fn is_gated(&self) -> bool {
+        let mut gates = self.spec.scheduling_gates.iter();
+        gates.any(|gate| gate.name == TOKEN_GATE)
     }
 
     /// Returns `true` if the pod needs a new token. `issued` is its last token. A token signed with
@@ -54,6 +60,8 @@ impl SlimPod {
         // StatefulSet. That pod's deletion may have been missed.
         let issued =
             issued.filter(|issued| created.is_none_or(|created| issued.issued_at >= created));
+        // Timestamps cannot tell those pods apart within a second, or if clocks differ.
+        let issued = issued.filter(|_| !self.is_gated());
         let (since, is_current) = match (issued, created.filter(|_| has_started)) {
             (Some(issued), _) => (issued.issued_at, keys.is_newest(mesh, issued.key)),
             (None, Some(created)) => (created, keys.is_unchanged_since(mesh, created)),
@@ -105,6 +113,10 @@ mod tests {
         let new = pod("torii-proxy-7f", "");
         assert!(needs(&new, None, at(1)));
         assert!(!needs(&new, Some(at(1)), at(1)));
+        let mut gated = new.clone();
+        gated.spec.scheduling_gates =
+            serde_json::from_value(json!([{ "name": TOKEN_GATE }])).unwrap();
+        assert!(needs(&gated, Some(at(1)), at(1)));
         let before = "2026-11-30T12:00:00Z".parse().unwrap();
         assert!(
             needs(&new, Some(before), at(1)),

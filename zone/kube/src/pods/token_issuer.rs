@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use kube::{Resource as _, ResourceExt as _};
+use kube::api::Patch;
+use kube::{Api, Client, Resource as _, ResourceExt as _};
+use serde_json::json;
 use tokio::time::Instant;
 use torii_runtime::clock;
 
@@ -12,8 +14,11 @@ use super::cache::PodCache;
 use super::controller::{CONTROLLER, PodContext};
 use super::observed::SlimPod;
 use super::token::{IssuedPodToken, TOKEN_TTL};
-use crate::cluster::{self, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, NamespacedName};
+use crate::cluster::{
+    self, ApiError, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, NamespacedName, patch_params,
+};
 use crate::control_plane::ProxyKeys;
+use crate::injection::TOKEN_GATE;
 use crate::telemetry;
 
 /// Initial and maximum backoff for writing a pod's token Secret. Every attempt issues a token that
@@ -163,9 +168,30 @@ async fn issue_token(context: &PodContext, pod: &SlimPod, mesh: &str) -> Result<
     let secret = pod.token_secret(&token.map_err(|error| error.to_string())?, &context.ca);
     match cluster::apply(&context.client, &secret).await {
         // The namespace is being deleted, and the pod with it.
-        Err(error) if error.is_not_found() => Ok(()),
-        written => written.map(drop).map_err(|error| error.to_string()),
+        Err(error) if error.is_not_found() => return Ok(()),
+        Err(error) => return Err(error.to_string()),
+        Ok(_) => {}
     }
+    match remove_gate(&context.client, pod).await {
+        Err(error) if !error.is_not_found() => Err(format!(
+            "failed to remove the scheduling gate {TOKEN_GATE}: {error}"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Lets the scheduler place a pod whose Secret exists.
+async fn remove_gate(client: &Client, pod: &SlimPod) -> Result<(), ApiError> {
+    if pod.is_gated() {
+        // With the UID, the patch fails on a newer pod with the same name.
+        let patch = Patch::Strategic(json!({
+            "metadata": { "uid": pod.metadata.uid },
+            "spec": { "schedulingGates": [{ "name": TOKEN_GATE, "$patch": "delete" }] },
+        }));
+        let pods = Api::<SlimPod>::namespaced(client.clone(), pod.namespace_name());
+        pods.patch(&pod.name_any(), &patch_params(), &patch).await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

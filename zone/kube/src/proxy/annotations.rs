@@ -6,6 +6,10 @@ use torii_resource::duration;
 
 /// Default drain time in seconds.
 const DEFAULT_DRAIN_SECS: u64 = 30;
+/// Values of Envoy's `--log-level`. Envoy exits on any other.
+const ENVOY_LOG_LEVELS: [&str; 8] = [
+    "trace", "debug", "info", "warning", "warn", "error", "critical", "off",
+];
 
 /// Proxy settings from the annotations of an instance or a pod (kubernetes §1.8).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +30,7 @@ impl ProxyAnnotations {
         const CONCURRENCY: &str = "kuma.io/sidecar-proxy-concurrency";
         const DRAIN_TIME: &str = "kuma.io/sidecar-drain-time";
         const ENV_VARS: &str = "kuma.io/sidecar-env-vars";
+        const LOG_LEVEL: &str = "kuma.io/envoy-log-level";
         let invalid = |key: &str, value: &str, expected: &str| {
             format!("invalid {key} annotation {value:?}: expected {expected}")
         };
@@ -44,8 +49,15 @@ impl ProxyAnnotations {
                 .and_then(|time| u64::try_from(time).ok());
             nanoseconds
                 .map(|time| time.div_ceil(1_000_000_000))
+                // Envoy's drain time is a 32-bit number.
+                .filter(|seconds| u32::try_from(*seconds).is_ok())
                 .ok_or_else(|| invalid(DRAIN_TIME, text, "a duration, e.g. 30s"))
         });
+        let log_level = annotation(LOG_LEVEL);
+        if let Some(level) = log_level.filter(|level| !ENVOY_LOG_LEVELS.contains(level)) {
+            let expected = format!("one of {}", ENVOY_LOG_LEVELS.join(", "));
+            return Err(invalid(LOG_LEVEL, level, &expected));
+        }
         let mut env_vars = BTreeMap::new();
         let text = annotation(ENV_VARS).unwrap_or_default();
         for pair in text.split(';').filter(|pair| !pair.trim().is_empty()) {
@@ -59,7 +71,7 @@ impl ProxyAnnotations {
         Ok(Self {
             concurrency: concurrency.transpose()?.filter(|threads| *threads > 0),
             drain_secs: drain_secs.transpose()?.unwrap_or(DEFAULT_DRAIN_SECS),
-            log_level: annotation("kuma.io/envoy-log-level").map(str::to_owned),
+            log_level: log_level.map(str::to_owned),
             env_vars,
         })
     }

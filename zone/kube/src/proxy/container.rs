@@ -1,15 +1,13 @@
 //! Container spec shared by gateways and sidecars (kubernetes §1.8).
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{
     Capabilities, Container, EnvVar, EnvVarSource, HTTPGetAction, ObjectFieldSelector, Probe,
-    ResourceRequirements, SecurityContext, VolumeMount,
+    SecurityContext, VolumeMount,
 };
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::annotations::ProxyAnnotations;
+use super::settings::ProxySettings;
 
 /// Port on which `torii dp run` reports Envoy's readiness.
 pub(crate) const READINESS_PORT: i32 = 9902;
@@ -25,8 +23,8 @@ pub(crate) const CA_FILE: &str = "ca.crt";
 /// Inputs for building a proxy container.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProxyContainer<'a> {
-    /// Container image with `torii` and Envoy.
-    pub(crate) image: &'a str,
+    /// Image and resources.
+    pub(crate) settings: &'a ProxySettings,
     /// URL of the zone's xDS port.
     pub(crate) xds_address: &'a str,
     /// Settings from annotations.
@@ -55,11 +53,12 @@ impl ProxyContainer<'_> {
         };
         Container {
             name: name.to_owned(),
-            image: Some(self.image.to_owned()),
+            image: Some(self.settings.image.clone()),
+            image_pull_policy: Some(self.settings.pull_policy.clone()),
             command: Some(["torii", "dp", "run"].map(str::to_owned).into()),
             args: Some(self.arguments(identity_args)),
             env: Some(self.environment()),
-            resources: Some(default_resources()),
+            resources: Some(self.settings.resources.clone()),
             security_context: Some(SecurityContext {
                 allow_privilege_escalation: Some(false),
                 capabilities: Some(Capabilities {
@@ -71,11 +70,13 @@ impl ProxyContainer<'_> {
                 run_as_group: Some(PROXY_UID),
                 ..SecurityContext::default()
             }),
-            // Probe every second until the first listener is up, so that the pod becomes ready
-            // quickly.
+            // The agent holds this request for up to 20 seconds until the proxy is ready, because
+            // each failed probe is a Warning event.
             startup_probe: Some(Probe {
+                initial_delay_seconds: Some(1),
                 period_seconds: Some(1),
-                ..probe("/ready", 300)
+                timeout_seconds: Some(25),
+                ..probe("/ready?wait", 30)
             }),
             readiness_probe: Some(probe("/ready", 2)),
             liveness_probe: Some(probe("/healthy", 12)),
@@ -146,22 +147,4 @@ pub(crate) fn mount(name: &str, path: &str, read_only: bool) -> VolumeMount {
         read_only: Some(true).filter(|_| read_only),
         ..VolumeMount::default()
     }
-}
-
-/// Returns the default resources. There is no CPU limit, because throttling a gateway delays all of
-/// its requests.
-fn default_resources() -> ResourceRequirements {
-    ResourceRequirements {
-        requests: Some(quantities(&[("cpu", "50m"), ("memory", "64Mi")])),
-        limits: Some(quantities(&[("memory", "512Mi")])),
-        claims: None,
-    }
-}
-
-/// Returns resource requests or limits from pairs of name and quantity.
-pub(crate) fn quantities(pairs: &[(&str, &str)]) -> BTreeMap<String, Quantity> {
-    let pairs = pairs.iter();
-    pairs
-        .map(|(name, quantity)| ((*name).to_owned(), Quantity((*quantity).to_owned())))
-        .collect()
 }

@@ -12,7 +12,6 @@ use torii_resource::{Descriptor, Kind as _, Mode};
 use torii_runtime::{Readiness, clock};
 
 use super::convert::ClusterOrigin;
-use super::secret_type;
 use super::state::{ObjectId, SyncState};
 use super::status_poll::PollSchedule;
 use crate::cluster::{BatchQueue, GuardedEvent, watch, watch_config};
@@ -52,10 +51,10 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
     let mut queue = BatchQueue::new(CONTROLLER);
     for &kind in &context.kinds {
         let (client, resource) = (context.client.clone(), api_resource(kind));
-        let (api, config) = match core_secret_type(kind) {
-            Some(secret_type) => (
+        let (api, config) = match core_secret_selector(kind) {
+            Some(selector) => (
                 Api::namespaced_with(client, &context.origin.namespace, &resource),
-                watch_config().fields(&format!("type={secret_type}")),
+                watch_config().fields(selector),
             ),
             None => (Api::all_with(client, &resource), watch_config()),
         };
@@ -140,17 +139,19 @@ pub(crate) fn target_mode<'a>(
         .unwrap_or(primary)
 }
 
-/// Returns the type of the core Secrets that back a kind, or `None` for a custom resource.
-fn core_secret_type(kind: &Descriptor) -> Option<&'static str> {
+/// Returns the field selector of the core Secrets that back a kind, or `None` for a custom
+/// resource.
+fn core_secret_selector(kind: &Descriptor) -> Option<&'static str> {
     if kind.name == Secret::DESCRIPTOR.name {
-        return Some(secret_type::MESH_SECRET_TYPE);
+        // A selector cannot list both types. Helm's Secrets are excluded because they are large.
+        return Some("type!=helm.sh/release.v1");
     }
-    (kind.name == GlobalSecret::DESCRIPTOR.name).then_some("system.kuma.io/global-secret")
+    (kind.name == GlobalSecret::DESCRIPTOR.name).then_some("type=system.kuma.io/global-secret")
 }
 
 /// Returns the Kubernetes resource whose objects are synced as `kind`.
 pub(super) fn api_resource(kind: &Descriptor) -> ApiResource {
-    if core_secret_type(kind).is_some() {
+    if core_secret_selector(kind).is_some() {
         return ApiResource::erase::<CoreSecret>(&());
     }
     let gvk = GroupVersionKind::gvk(crds::GROUP, crds::VERSION, kind.name);

@@ -7,6 +7,7 @@ use torii_api_types::status::ResourceScope;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::format::{self, ReadOptions, Strictness};
 use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
+use torii_resource::meta::label;
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use crate::crds;
@@ -76,7 +77,7 @@ impl ConvertedObject {
         labels.insert(CLUSTER_LABEL.to_owned(), origin.cluster.clone().into());
         metadata.insert("labels".to_owned(), json!(labels));
         let mut annotations = to_map(&meta["annotations"]);
-        annotations.retain(|key, _| key.contains("kuma.io/"));
+        annotations.retain(|key, _| key.contains("kuma.io/") || key == label::ZONES);
         metadata.insert("annotations".to_owned(), json!(annotations));
         // List items of built-in kinds have no `apiVersion` or `kind`.
         let is_custom =

@@ -15,6 +15,7 @@ use torii_resource::kinds::{Mesh, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _, Outcome, ResourceKey};
 
 use super::convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
+use super::tls_secrets::TlsSecrets;
 use crate::control_plane::{ControlPlaneClient, ControlPlaneError};
 
 use entry::{Entry, MAX_BACKOFF, backoff_delay};
@@ -56,6 +57,7 @@ pub(crate) struct SyncState {
     unlisted: BTreeSet<ObjectId>,
     /// Objects that exist but cannot be decoded. Their resources are left unchanged.
     undecodable: BTreeSet<ObjectId>,
+    tls_secrets: TlsSecrets,
     /// Whether a write to the control plane has failed since the last `take_write_failure`.
     write_failed: bool,
     /// Kinds with a rejected deletion, and the time to scan them again. The retry is scheduled when
@@ -85,6 +87,7 @@ impl SyncState {
             listed_kinds: BTreeSet::new(),
             unlisted: BTreeSet::new(),
             undecodable: BTreeSet::new(),
+            tls_secrets: TlsSecrets::default(),
             write_failed: false,
             gc_blocked: BTreeMap::new(),
             gc_retry_at: None,
@@ -261,6 +264,7 @@ impl SyncState {
                     && !tracked.contains(&key)
                     && !retain(&key)
                     && !self.is_undecodable(kind, &key)
+                    && !self.is_unsynced_tls_secret(&key)
                 {
                     self.pending_deletes.insert(key, kind);
                 }

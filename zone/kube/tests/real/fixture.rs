@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use k8s_openapi::api::core::v1::Secret;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use torii_auth::tls::Ca;
@@ -391,6 +392,27 @@ impl Fixture {
         );
         command.env("KUBECONFIG", self.path(&name));
         self.spawn(&name, command, Signal::TERM);
+    }
+
+    /// Does what the kubelet would do for a pod in the namespace `default`: gives it the address of
+    /// `host` and runs its proxy with its token. [`Self::diagnostics`] reaches the readiness port.
+    pub(crate) fn start_sidecar(&mut self, pod: &str, mesh: &str, host: u8) {
+        let extract = format!("get secret torii-proxy-{pod} -o json");
+        let secret = self.wait_for(|| self.kubectl(&extract, ""), |_| true);
+        let secret: Secret = serde_json::from_str(&secret).unwrap();
+        for (file, bytes) in secret.data.unwrap() {
+            std::fs::write(self.path(&file), bytes.0).unwrap();
+        }
+        let (ip, zone) = (self.ip(host), self.ip(3));
+        self.run(&format!(
+            r#"patch pod {pod} --subresource=status -p {{"status":{{"podIP":"{ip}"}}}}"#
+        ));
+        let arguments = format!(
+            "dp run --name {pod}.default --mesh {mesh} --cp-address https://{zone}:5678 --ca-cert-file ca.crt
+             --dataplane-token-file token --readiness-address {ip}:5690 --concurrency 1 --drain-time 1s --envoy {}",
+            torii_testing::envoy().display()
+        );
+        self.spawn(pod, self.command(&self.torii, &arguments), Signal::TERM);
     }
 
     /// Starts `torii-kube` on host [`KUBE`] and waits until it is ready. Removes the webhooks,

@@ -8,6 +8,7 @@
 
 mod failover;
 mod fixture;
+mod ingress;
 mod instances;
 mod pods;
 mod readiness;

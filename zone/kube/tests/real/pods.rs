@@ -1,6 +1,6 @@
 //! The pod controller: Dataplanes, tokens and garbage collection.
 
-use crate::fixture::Fixture;
+use crate::fixture::{Fixture, condition};
 
 fn pod(name: &str, namespace: &str, annotations: &str, args: &str) -> String {
     format!(
@@ -142,4 +142,35 @@ fn token_is_issued_despite_other_failures_and_after_key_rotation() {
         .zone("tokens rotate dataplane --mesh default", "")
         .unwrap();
     fixture.wait_for(header, |header| *header != first);
+}
+
+#[test]
+#[ignore = "needs Kubernetes, Envoy"]
+fn withheld_ca_key_is_reported_and_sidecar_is_not_ready_until_it_arrives() {
+    let mut fixture = Fixture::running(33);
+    fixture.apply(
+        "---
+{ apiVersion: kuma.io/v1alpha1, kind: Mesh, metadata: { name: other },
+  spec: { mtls: { enabledBackend: ca, backends: [{ name: ca, type: builtin }] } } }",
+    );
+    let annotations = "kuma.io/sidecar-injected: 'true', kuma.io/mesh: other, torii.io/proxy-secret: torii-proxy-a";
+    fixture.wait_for(|| fixture.zone("get mesh other", ""), |_| true);
+    fixture.apply(&pod("a", "default", annotations, ""));
+    fixture.run("create service clusterip a --tcp=80:8080");
+    fixture.start_sidecar("a", "other", 20);
+
+    let message = || fixture.kubectl(&condition("mesh other", "CAAvailable", "message"), "");
+    fixture.wait_for(message, |text| text.contains("torii.io/zones"));
+    let events = "get events --field-selector=involvedObject.name=a,reason=CAUnavailable -o jsonpath={..message}";
+    fixture.wait_for(
+        || fixture.kubectl(events, ""),
+        |text| text.contains("torii.io/zones"),
+    );
+    assert_eq!(fixture.diagnostics(20, "/healthy").unwrap(), "yes\n");
+    assert_eq!(fixture.diagnostics(20, "/ready").unwrap(), "no\n");
+
+    // A label value cannot contain a comma.
+    fixture.run("annotate mesh other torii.io/zones=east,west");
+    fixture.wait_for(|| fixture.diagnostics(20, "/ready"), |body| body == "yes\n");
+    fixture.wait_for_output(&condition("mesh other", "CAAvailable", "status"), "True");
 }

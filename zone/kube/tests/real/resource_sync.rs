@@ -1,5 +1,9 @@
 //! Sync of custom resources and Secrets to the control plane.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use torii_auth::tls::Ca;
+
 use crate::fixture::{Fixture, KUBE, condition, gateway};
 
 fn accepted(name: &str, field: &str) -> String {
@@ -121,4 +125,47 @@ fn forbidden_updates_do_not_block_other_objects_or_repeat_events() {
     fixture.wait_for_events("a-0", &[]);
     fixture.run("label meshgateway a-0 sealed-");
     fixture.wait_for_events("a-0", &["Normal Accepted"]);
+}
+
+#[test]
+#[ignore = "needs Kubernetes"]
+fn referenced_tls_secret_is_synced_renewed_and_deleted() {
+    let mut fixture = Fixture::running(32);
+    // Writes a new certificate and returns the expected `data` of the mesh Secret.
+    let renew = |fixture: &Fixture, name: &str| {
+        let ca = Ca::generate(name, torii_runtime::clock::now()).unwrap();
+        std::fs::write(fixture.path("tls.crt"), ca.certificate_pem()).unwrap();
+        std::fs::write(fixture.path("tls.key"), ca.key_pem()).unwrap();
+        fixture.apply(&fixture.run(&format!(
+            "create secret tls {name} -n torii-system --cert tls.crt --key tls.key --dry-run=client -o yaml"
+        )));
+        BASE64.encode(format!("{}\n{}", ca.key_pem(), ca.certificate_pem()))
+    };
+    let wait_for_data = |fixture: &Fixture, data: &str| {
+        let get = || fixture.global("get secret shop -o json", "");
+        fixture.wait_for(get, |secret| secret.contains(data));
+    };
+    renew(&fixture, "unrelated");
+    let first = renew(&fixture, "shop");
+    let tls = "HTTPS, tls: { mode: TERMINATE, certificates: [{ secret: shop }] }";
+    fixture.apply(&gateway("edge", 8443, "").replace("HTTP", tls));
+    wait_for_data(&fixture, &first);
+    wait_for_data(&fixture, &renew(&fixture, "shop"));
+    assert!(
+        !fixture
+            .global("get secrets", "")
+            .unwrap()
+            .contains("unrelated")
+    );
+
+    fixture.stop("kube-10");
+    let third = renew(&fixture, "shop");
+    fixture.start_controllers();
+    wait_for_data(&fixture, &third);
+    assert!(!fixture.log("kube-10").contains("deleted resource"));
+    fixture.run("delete secret shop -n torii-system");
+    fixture.wait_for(
+        || fixture.global("get secrets", ""),
+        |list| !list.contains("shop"),
+    );
 }

@@ -41,7 +41,13 @@ async fn concurrent_pods_are_injected_and_invalid_objects_are_denied() {
     assert!(errors.is_empty(), "{} failed: {}", errors.len(), errors[0]);
     for pod in results.into_iter().flatten() {
         assert_eq!(pod.annotations()["kuma.io/mesh"], "east");
-        let containers = pod.spec.unwrap().init_containers.unwrap();
+        let spec = pod.spec.unwrap();
+        // Their mesh does not exist, so they get no token.
+        assert_eq!(
+            spec.scheduling_gates.unwrap()[0].name,
+            "torii.io/proxy-token"
+        );
+        let containers = spec.init_containers.unwrap();
         let names: Vec<_> = containers.iter().map(|it| it.name.as_str()).collect();
         assert_eq!(names, ["kuma-init", "kuma-sidecar"]);
     }
@@ -59,6 +65,29 @@ async fn concurrent_pods_are_injected_and_invalid_objects_are_denied() {
 
 #[test]
 #[ignore = "needs Kubernetes"]
+fn pod_can_be_scheduled_only_once_its_token_secret_exists() {
+    let mut fixture = Fixture::new(31);
+    fixture.start_zone();
+    start_with_webhooks(&mut fixture);
+    let pod = "{ apiVersion: v1, kind: Pod, metadata: { name: web, labels: { kuma.io/sidecar-injection: enabled, kuma.io/mesh: late } },
+                 spec: { schedulingGates: [{ name: queue }], containers: [{ name: web, image: web }] } }";
+    fixture
+        .kubectl("create -f -", &format!("---\n{pod}"))
+        .unwrap();
+    fixture.wait_for_events("web", &["Warning FailedToIssueToken"]);
+    let gates = "get pod web -o jsonpath={.spec.schedulingGates[*].name}";
+    assert_eq!(fixture.run(gates), "queue torii.io/proxy-token");
+
+    fixture
+        .global("apply -f -", "{ type: Mesh, name: late }")
+        .unwrap();
+    fixture.wait_for_output(gates, "queue");
+    let secret = fixture.run("get pod web -o jsonpath={.spec.volumes[0].secret.secretName}");
+    fixture.run(&format!("get secret {secret}"));
+}
+
+#[test]
+#[ignore = "needs Kubernetes"]
 fn derived_instance_crd_validates_and_defaults_only_the_service_type() {
     let fixture = Fixture::new(21);
     fixture.run("delete validatingwebhookconfiguration torii-kube");
@@ -72,7 +101,18 @@ fn derived_instance_crd_validates_and_defaults_only_the_service_type() {
     let stored = create("spec: { replicas: null }").unwrap();
     assert_eq!(stored, r#"{"serviceType":"LoadBalancer"}"#);
     create("spec: { resources: { limits: { cpu: 2, memory: 1Gi } } }").unwrap();
+    let scheduled = "{ tolerations: [{ operator: Exists }], nodeSelector: { pool: edge }, affinity: { podAntiAffinity: {} } }";
+    let stored = create(&format!("spec: {{ podTemplate: {{ spec: {scheduled} }} }}"));
+    assert!(stored.unwrap().contains("podAntiAffinity"));
     for (spec, field) in [
+        (
+            "podTemplate: { spec: { tolerations: [{ kee: a }] } }",
+            "kee",
+        ),
+        (
+            "serviceTemplate: { spec: { externalTrafficPolicy: Near } }",
+            "externalTrafficPolicy",
+        ),
         ("replicas: 0", "spec.replicas"),
         ("serviceType: balancer", "spec.serviceType"),
         ("resources: { limits: { cpu: lots } }", "limits.cpu"),

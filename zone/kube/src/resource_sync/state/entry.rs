@@ -14,6 +14,7 @@ use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
 
 use super::ObjectId;
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
+use crate::mesh_ca::ca_condition;
 use crate::resource_sync::api_resource;
 use crate::resource_sync::convert::ConvertedObject;
 use crate::resource_sync::secret_type;
@@ -157,6 +158,11 @@ impl Entry {
             ACCEPTED,
             "",
         )];
+        if let Some(key) = &self.key
+            && self.kind.name == Mesh::DESCRIPTOR.name
+        {
+            updates.extend(ca_condition(cp_status, &key.name, status));
+        }
         let mut patch = json!({ "revision": revision });
         let mut pending = false;
         if let Some(scope) = self.is_servable().then(|| self.converted.scope()).flatten() {

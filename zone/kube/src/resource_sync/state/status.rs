@@ -67,7 +67,9 @@ impl SyncState {
             };
             let hint = match entry.missing_secret(cp_status) {
                 Some(name) => {
-                    secret_type::wrong_type_hint(client, &self.origin.namespace, name).await
+                    let mesh = entry.key.as_ref().map_or("", |key| &key.mesh);
+                    secret_type::missing_secret_hint(client, &self.origin.namespace, mesh, name)
+                        .await
                 }
                 None => String::new(),
             };

@@ -212,3 +212,54 @@ fn second_list_removes_missing_objects_and_keeps_undecodable_ones() {
     list(&mut state, kind, Vec::new());
     assert!(state.entries.is_empty() && !state.is_undecodable(kind, &key));
 }
+
+#[tokio::test]
+async fn tls_secret_is_synced_only_if_labeled_or_referenced() {
+    let kind = &torii_resource::kinds::Secret::DESCRIPTOR;
+    let secret = |name: &str, type_: &str, labels: Value, certificate: &str| {
+        let metadata = json!({ "name": name, "namespace": "torii-system", "labels": labels });
+        json!({ "metadata": metadata, "type": type_, "data": { "tls.key": "aw==", "tls.crt": certificate } })
+    };
+    let tls = |name, certificate| secret(name, "kubernetes.io/tls", json!({}), certificate);
+    let labeled = |name, type_| secret(name, type_, json!({ "kuma.io/mesh": "m" }), "Yw==");
+    let synced = |state: &SyncState| -> Vec<String> {
+        let secrets = state.entries.values().filter(|entry| entry.is_secret());
+        let describe = |entry: &Entry| {
+            let value = entry.converted.document["data"]["value"].as_str().unwrap();
+            format!("{} {value}", entry.key.as_ref().unwrap())
+        };
+        secrets.map(describe).collect()
+    };
+    let mut state = new_state();
+    let objects = vec![
+        labeled("labeled", "kubernetes.io/tls"),
+        labeled("opaque", "Opaque"),
+        tls("shop", "Yw=="),
+        tls("unrelated", "Yw=="),
+    ];
+    list(&mut state, kind, objects);
+    // The value is `k\nc`.
+    assert_eq!(synced(&state), ["Secret m/labeled awpj"]);
+    let shop = ResourceKey::new("Secret", "default", "shop");
+    assert!(
+        state.is_unsynced_tls_secret(&shop),
+        "the resource is not an orphan"
+    );
+
+    let certificates = json!([{ "secret": "shop" }, { "secret": "later" }]);
+    let spec = json!({ "conf": { "listeners": [{ "tls": { "certificates": certificates } }] } });
+    let gateway = json!({ "metadata": { "name": "edge" }, "spec": spec });
+    list(&mut state, &MeshGateway::DESCRIPTOR, vec![gateway]);
+    assert_eq!(synced(&state)[1], "Secret default/shop awpj");
+
+    list(
+        &mut state,
+        kind,
+        vec![tls("later", "Yw=="), tls("shop", "ZA==")],
+    );
+    assert_eq!(
+        synced(&state),
+        ["Secret default/later awpj", "Secret default/shop awpk"]
+    );
+    assert!(!state.tls_secrets.contains("unrelated"));
+}

@@ -38,7 +38,7 @@ fn webhooks(cached: Option<Namespace>, live: Option<Namespace>) -> (Router, Arc<
         namespaces,
         api: kube::Api::all(kube::Client::new(api_server, "default")),
         settings: InjectionSettings {
-            image: "torii-dp".to_owned(),
+            proxy: crate::proxy::ProxySettings::from_flags(&[]),
             xds_address: "https://torii-zone:5678".to_owned(),
             native_sidecars: true,
             vip_cidr: None,
