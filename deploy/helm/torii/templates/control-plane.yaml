@@ -224,8 +224,12 @@ spec:
             {{- range .Values.imagePullSecrets }}
             - --proxy-image-pull-secret={{ .name }}
             {{- end }}
-            - {{ printf "--proxy-resources=%s" (toJson (.Values.dataPlane.sidecarContainer.resources | default dict)) | quote }}
-            - {{ printf "--init-resources=%s" (toJson (.Values.dataPlane.initContainer.resources | default dict)) | quote }}
+            {{- range $flag, $key := dict "proxy-resources" "sidecarContainer" "init-resources" "initContainer" }}
+            {{- /* The key is missing after `helm upgrade --reuse-values` from an older chart. */}}
+            {{- if hasKey $.Values.dataPlane $key }}
+            - {{ printf "--%s=%s" $flag (toJson ((get $.Values.dataPlane $key).resources | default dict)) | quote }}
+            {{- end }}
+            {{- end }}
             {{- if and .Values.ingress.enabled (not .Values.ingress.advertisedAddress) }}
             - --ingress-service={{ include "torii.name" . }}-ingress
             {{- end }}

@@ -29,7 +29,7 @@ pub(super) async fn missing_secret_hint(
     let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
     let secret = match secrets.get_opt(name).await {
         Ok(Some(secret)) => secret,
-        Ok(None) => return format!("; create the Secret {name} in namespace {namespace}"),
+        Ok(None) => return format!("; namespace {namespace} has no Secret {name}"),
         Err(_) => return String::new(),
     };
     let type_ = secret.type_.as_deref().unwrap_or_default();
