@@ -77,7 +77,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Dp(command) => Box::pin(command.run(terminal)).await,
         Command::Install(command) => command.run(terminal),
         Command::Uninstall(command) => command.run(terminal),
-        Command::Context(command) => command.run(terminal),
+        Command::Context(command) => command.run(terminal).await,
         Command::Demo(command) => Box::pin(command.run(terminal)).await,
         Command::Version(command) => command.run(),
         Command::Completions(command) => command.run(),

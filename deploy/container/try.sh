@@ -18,7 +18,7 @@ buildah run --isolation chroot --user 5678:5678 --env HOME=/tmp "$container" -- 
     torii global run > /tmp/global.log 2>&1 &
     until torii generate zone-token --zone east > /tmp/zone.token 2> /dev/null; do sleep 0.3; done
     torii zone run --name east --address 127.0.0.21 --token-file /tmp/zone.token > /tmp/zone.log 2>&1 &
-    until torii generate dataplane-token --mesh default --tag kuma.io/service=edge > /tmp/proxy.token 2> /dev/null; do sleep 0.3; done
+    until torii generate dataplane-token --mesh default --proxy-type builtin-gateway --tag kuma.io/service=edge > /tmp/proxy.token 2> /dev/null; do sleep 0.3; done
     until [ -s /tmp/.local/share/torii/zone-east/context.yaml ]; do sleep 0.3; done
     torii dp run --cp-address https://127.0.0.21:5678 --ca-cert-file /tmp/.local/share/torii/zone-east/ca.crt \
         --dataplane-token-file /tmp/proxy.token --readiness-address 127.0.0.1:9902 --dataplane "{type: Dataplane, mesh: default, name: edge, \

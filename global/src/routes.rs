@@ -73,6 +73,7 @@ pub(crate) fn global_routes() -> Routes {
         .merge(members::routes())
         .merge(inspect::routes())
         .merge(proxy_query::routes())
+        .merge(crate::zone_query::routes())
         .merge(ca_rotation::routes())
 }
 

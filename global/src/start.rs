@@ -238,6 +238,7 @@ pub async fn run(
     let hooks = GlobalAdmissionHooks::new(shared.clone(), store.members());
     let api = Api::new(store.clone(), Mode::Global, keys, server_info)
         .with_admission_hooks(Arc::new(hooks))
+        .with_key_users(Arc::new(queries.clone()))
         .with_stop(shutdown.token());
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
@@ -246,6 +247,7 @@ pub async fn run(
             .with_extension(insights);
         let routes = routes
             .with_extension(members.clone())
+            .with_extension(queries.clone())
             .with_extension(shared.clone());
         routes.with_extension(ProxyQueries::new(queries.clone()))
     };

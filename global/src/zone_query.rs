@@ -1,5 +1,7 @@
 //! Forwards queries about a proxy to its zone, through whichever node the zone is connected to.
 
+mod connection;
+mod key_users;
 mod peer;
 mod select_zone;
 mod streams;
@@ -22,6 +24,7 @@ use torii_store::{Member, Store};
 use crate::dial::Dialer;
 use crate::status::gossip::SharedStatus;
 
+pub(crate) use connection::routes;
 pub(crate) use streams::{ZoneQueryStream, ZoneQueryStreams};
 
 /// How long to wait for a zone's response. Dumping an Envoy configuration with thousands of routes
@@ -148,6 +151,10 @@ fn to_http_response(result: QueryResult) -> Result<axum::response::Response, Pro
     let status = u16::try_from(result.status).ok();
     let status = status.and_then(|status| StatusCode::from_u16(status).ok());
     let status = status.ok_or_else(|| Problem::internal("Invalid response from zone"))?;
-    let headers = [(CONTENT_TYPE, "application/json")];
+    let content_type = match result.plain_text {
+        true => "text/plain; charset=utf-8",
+        false => "application/json",
+    };
+    let headers = [(CONTENT_TYPE, content_type)];
     Ok((status, headers, result.body).into_response())
 }

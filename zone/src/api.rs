@@ -1,6 +1,8 @@
 //! The zone's REST routes and its responses to proxy queries.
 
+pub(crate) mod access;
 pub(crate) mod config_dump;
+mod envoy_admin;
 pub(crate) mod explain;
 pub(crate) mod proxy_query;
 pub(crate) mod routes;

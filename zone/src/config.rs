@@ -118,8 +118,8 @@ pub struct ZoneFlags {
     )]
     #[serde(alias = "deregistration-seconds")]
     pub deregistration_delay: Option<DurationArg>,
-    /// Allow a proxy whose token names no service to register a Dataplane for any service, as Kuma
-    /// does [default: false]
+    /// Apply Kuma's rules to tokens without a proxy type: one that names no service can be any
+    /// proxy, and a sidecar can have tags that its token does not list [default: false]
     #[arg(
         long,
         env = "TORII_ZONE_NAME_ONLY_DATAPLANE_TOKENS",

@@ -25,7 +25,7 @@ use torii_ads::DesiredConfig;
 use torii_kds::Checkpoint;
 use torii_mesh::{AffectedProxies, Index, ProxyId};
 use torii_render::{PerProxyInput, XdsInterner};
-use torii_resource::kinds::Dataplane;
+use torii_resource::kinds::{Dataplane, MeshGateway};
 use torii_resource::{Kind as _, Resource, Revision};
 use torii_runtime::clock;
 use torii_store::{Batch, Store, StoreEvent, View};
@@ -185,6 +185,10 @@ impl Engine {
         {
             self.reauthorize(dataplane);
         }
+        let mut kinds = batch.changes.iter().map(|change| change.key.kind.as_str());
+        if kinds.any(|kind| kind == MeshGateway::DESCRIPTOR.name) {
+            self.snapshots.reauthorize_untyped(&self.store.view());
+        }
         let removed = batch.changes.iter().filter(|change| change.after.is_none());
         for id in removed.filter_map(|change| ProxyId::from_key(&change.key)) {
             self.disconnect_if_deleted(&id);
@@ -215,7 +219,8 @@ impl Engine {
                 mesh: resource.key.mesh.clone(),
                 name: resource.key.name.clone(),
             };
-            self.snapshots.reauthorize(&id, resource);
+            self.snapshots
+                .reauthorize(&id, resource, &self.store.view());
         }
     }
 

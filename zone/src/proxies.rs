@@ -1,5 +1,6 @@
 //! Proxy lifecycle: bootstrap, authentication, registration and deregistration.
 
+pub(crate) mod admin_stream;
 pub(crate) mod admission;
 pub(crate) mod attestation;
 pub(crate) mod authn;

@@ -29,6 +29,7 @@ use torii_telemetry::diagnostics;
 use torii_telemetry::metrics::{Metrics, MetricsError};
 use torii_transparent_proxy::HostInfo;
 
+use crate::api::access::ZoneAccess;
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::api::routes::{self, ZoneRouteState};
 use crate::config::ZoneConfig;
@@ -46,6 +47,7 @@ use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
 use crate::pki::identity::{self, IdentityError, ZoneAdminCredentials, ZoneIdentity};
 use crate::ports::{ZonePorts, ZoneRouters};
+use crate::proxies::admin_stream::{AdminStreamService, AdminStreams};
 use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission};
 use crate::proxies::attestation::AttestationTokens;
 use crate::proxies::bootstrap::{self, Bootstrap};
@@ -262,6 +264,8 @@ impl Components {
             engine: handle.clone(),
             snapshots: snapshots.clone(),
             endpoint_health: endpoint_health.clone(),
+            admin_streams: AdminStreams::default(),
+            access: Arc::new(ZoneAccess::new(config, &identity.ca_pem)),
         };
         let kds_status = KdsClientStatus {
             standby_since: replica::inherited_since(&store.view()),
@@ -351,11 +355,12 @@ impl Components {
             server_info,
         )
         .with_admission_hooks(Arc::new(LastKnownGood))
+        .with_key_users(Arc::new(kds_client.queries.clone()))
         .with_stop(shutdown.token())
         .with_replication_barrier(Arc::new(kds_client.replication.clone()))
     }
 
-    /// Returns the router of the data plane port: bootstrap, ADS, LRS and HDS.
+    /// Returns the router of the data plane port: bootstrap, ADS, LRS, HDS and admin streams.
     fn dataplane_router(&self, identity: ZoneIdentity, shutdown: &Shutdown) -> Router {
         let kds_client = self.kds_client.clone();
         let never_synced = !replica::has_synced(&kds_client.store.view());
@@ -412,7 +417,9 @@ impl Components {
         let streams = Routes::new(ads.into_service());
         let streams = streams.add_service(LoadReportingServiceServer::new(lrs));
         let streams = streams.add_service(HealthDiscoveryServiceServer::new(hds));
-        let streams = streams.prepare().into_axum_router();
+        let admin_streams = kds_client.queries.admin_streams;
+        let admin = AdminStreamService::server(admission.clone(), admin_streams);
+        let streams = streams.add_service(admin).prepare().into_axum_router();
         bootstrap::router(Arc::new(bootstrap), rejections.clone())
             .fallback_service(require_authentication(streams, admission, rejections))
     }

@@ -8,6 +8,7 @@ use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 
 mod add;
+mod add_zones;
 mod list;
 mod remove;
 mod show;
@@ -30,6 +31,7 @@ enum ContextSubcommand {
     Use(switch::Use),
     Show(show::Show),
     Add(add::Add),
+    AddZones(add_zones::AddZones),
     Rename(remove::Rename),
     Delete(remove::Delete),
 }
@@ -59,12 +61,13 @@ impl FileFlag {
 }
 
 impl ContextCommand {
-    pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+    pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
             ContextSubcommand::List(list) => print(&list.run()?)?,
             ContextSubcommand::Use(choice) => error::note(&choice.run()?, terminal),
             ContextSubcommand::Show(show) => print(&show.run()?)?,
-            ContextSubcommand::Add(add) => error::note(&add.run()?, terminal),
+            ContextSubcommand::Add(add) => error::note(&add.run(terminal).await?, terminal),
+            ContextSubcommand::AddZones(add) => add.run(terminal).await?,
             ContextSubcommand::Rename(rename) => error::note(&rename.run()?, terminal),
             ContextSubcommand::Delete(delete) => error::note(&delete.run()?, terminal),
         }

@@ -7,7 +7,7 @@ use torii_resource::ResourceKey;
 use torii_resource::format::ParseMode;
 
 use crate::error::{Exit, Failure};
-use crate::output::{Terminal, print};
+use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
 use torii_resource::duration::DurationArg;
@@ -75,7 +75,7 @@ impl Delete {
                 let stored = client.get(kind, &key.mesh, &key.name).await;
                 scopes.extend(stored.ok().as_ref().and_then(wait::scope_of));
             }
-            match self.delete(&client, key).await? {
+            match self.delete(&client, key, terminal).await? {
                 DeleteOutcome::Deleted(deleted_at) => revision = revision.max(deleted_at),
                 DeleteOutcome::NotFound(title) => missing.push(title),
             }
@@ -110,11 +110,15 @@ impl Delete {
         &self,
         client: &RestClient,
         key: &ResourceKey,
+        terminal: Terminal,
     ) -> Result<DeleteOutcome, Failure> {
         let kind = kind_arg::find(key.kind.as_str())?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
         match client.delete(kind, &key.mesh, &key.name).await {
-            Ok(revision) => {
+            Ok((revision, warnings)) => {
+                for warning in warnings {
+                    error::warn(&format!("{title}: {warning}"), terminal);
+                }
                 print(&format!("{title} deleted"))?;
                 Ok(DeleteOutcome::Deleted(revision))
             }

@@ -7,7 +7,7 @@ use crate::output::Terminal;
 
 mod proxy;
 
-/// Show configuration that a control plane generated from the resources
+/// Show a proxy's generated configuration, or the live data of its Envoy
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
 #[command(after_help = "Example:\n  torii inspect proxy default/edge-gateway-1")]

@@ -1,9 +1,9 @@
 //! `torii inspect proxy` shows the configuration of a running gateway.
 
 use serde_json::Value;
-use torii_local::{Playground, gateway, route_with_header};
+use torii_local::{Playground, gateway, route_with_header, wait_until};
 
-use crate::with_envoy;
+use crate::{DEADLINE, with_envoy};
 
 const PROXY: &str = "default/gateway-east";
 const INSPECT: [&str; 6] = ["inspect", "proxy", PROXY, "--config", "-o", "json"];
@@ -48,6 +48,73 @@ async fn inspected_config_matches_offline_translation() {
     let absent = ["inspect", "proxy", "default/unknown", "--config"];
     let error = playground.torii_in("east", &absent, "").await.unwrap_err();
     assert!(error.to_string().contains("default/unknown"), "{error}");
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
+    let playground = Playground::start(with_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let now = jiff::Timestamp::now();
+    let ca = torii_auth::tls::Ca::generate("test", now).unwrap();
+    let issued = ca
+        .issue("a", ["a.test"], torii_auth::token::TEN_YEARS, now)
+        .unwrap();
+    let pem = format!("{}{}", issued.certificate_pem, issued.key_pem);
+    let data = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, pem);
+    let https = format!(
+        "{{type: Secret, mesh: default, name: site, data: {data}}}\n---\n{}    - {{port: 8443, protocol: HTTPS, hostname: a.test, \
+         tls: {{mode: TERMINATE, certificates: [{{secret: site}}]}}}}\n",
+        gateway()
+    );
+    playground.apply(&https).await.unwrap();
+    let generate = ["generate", "user-token", "--name", "viewer"];
+    let viewer = playground.torii(&generate, "").await.unwrap();
+    let inspect = async |proxy: &str, arguments: &[&str]| {
+        let command = [
+            "inspect",
+            "proxy",
+            proxy,
+            "--token",
+            viewer.trim(),
+            "--type",
+        ];
+        let output = playground.torii(&[&command, arguments].concat(), "").await;
+        output.map_err(|error| error.to_string())
+    };
+
+    let dump = wait_until("Envoy has the certificate", DEADLINE, || async {
+        let dump = inspect(PROXY, &["config-dump", "-o", "json"]).await?;
+        let is_complete = dump.contains("BootstrapConfigDump") && dump.contains("private_key");
+        is_complete
+            .then_some(dump)
+            .ok_or_else(|| "no key".to_owned())
+    })
+    .await
+    .unwrap();
+    let key = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, &issued.key_pem);
+    assert!(!dump.contains("PRIVATE KEY") && !dump.contains(&key[..120]));
+    assert!(dump.contains("EndpointsConfigDump"));
+
+    let filter = ["stats", "--filter", r"^server\.(live|nothing)$"];
+    assert_eq!(inspect(PROXY, &filter).await.unwrap(), "server.live: 1\n");
+    let stats = inspect(PROXY, &["stats", "-o", "json"]).await.unwrap();
+    assert!(serde_json::from_str::<Value>(&stats).unwrap()["stats"].is_array());
+    let clusters = inspect(PROXY, &["clusters"]).await.unwrap();
+    let (address, port) = playground.layout().app_address(0);
+    assert!(
+        clusters.contains(&format!("{address}:{port}::rq_total")),
+        "{clusters}"
+    );
+
+    let invalid = inspect(PROXY, &["stats", "--filter", "("])
+        .await
+        .unwrap_err();
+    assert!(invalid.contains("400 Bad Request"), "{invalid}");
+    let absent = inspect("default/app-east", &["stats"]).await.unwrap_err();
+    assert!(absent.contains("is not connected to zone east"), "{absent}");
     playground.stop().await;
 }
 

@@ -38,6 +38,7 @@ mod kuma_zone;
 mod kumactl;
 mod leader;
 mod load;
+mod login;
 mod maintenance;
 mod members;
 mod metrics;

@@ -6,7 +6,7 @@ use torii_auth::{Validity, token};
 use torii_local::{Playground, wait_until};
 
 use crate::wait_status::expect_exit_code;
-use crate::{DEADLINE, without_envoy};
+use crate::{DEADLINE, with_envoy, without_envoy};
 
 async fn wait_for_status(
     playground: &Playground,
@@ -200,5 +200,70 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
     .await;
     let secrets = playground.torii(&["get", "secrets"], "").await.unwrap();
     assert!(secrets.contains("expired"), "{secrets}");
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn deleting_signing_key_in_use_names_proxies_and_status_names_key() {
+    const KEY: &str = "dataplane-token-signing-key-default-1";
+    let playground = Playground::start(with_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let document = playground.layout().file("gateway-east.yaml");
+    let document = std::fs::read_to_string(document).unwrap();
+    let document = document
+        .replace("gateway-east", "idle")
+        .replace("edge-gateway", "idle");
+    let _idle = playground.proxy("east", "idle", &document).await.unwrap();
+    wait_for_status(&playground, "the proxy connects", |status| {
+        let mut proxies = status.zones.iter().flat_map(|zone| &zone.proxies);
+        proxies.any(|proxy| proxy.id == "default/idle" && proxy.connected_since_unix_ms > 0)
+    })
+    .await;
+
+    let refused = playground.torii(&["delete", "secret", KEY], "").await;
+    let refused = refused.unwrap_err().to_string();
+    // The zone signed the token of its other gateway with its own key.
+    assert!(
+        refused.contains("tokens of default/idle in zone east, which"),
+        "{refused}"
+    );
+    let zone_key = [
+        "delete",
+        "secret",
+        "dataplane-token-signing-key-default-1000000",
+    ];
+    let refused = playground
+        .torii_in("east", &zone_key, "")
+        .await
+        .unwrap_err();
+    assert!(
+        refused.to_string().contains("default/gateway-east"),
+        "{refused}"
+    );
+    let zone_key = ["delete", "globalsecret", "zone-token-signing-key-1"];
+    let refused = playground.torii(&zone_key, "").await.unwrap_err();
+    assert!(
+        refused.to_string().contains("tokens of zone east"),
+        "{refused}"
+    );
+
+    let rotate = ["tokens", "rotate", "dataplane"];
+    playground.torii(&rotate, "").await.unwrap();
+    let client = playground.client().unwrap();
+    let secret = &torii_resource::registry::by_name("Secret")
+        .unwrap()
+        .descriptor;
+    let (_, warnings) = client.delete(secret, "default", KEY).await.unwrap();
+    assert!(
+        warnings.concat().contains("default/idle in zone east"),
+        "{warnings:?}"
+    );
+    wait_for_status(&playground, "status names the key", |status| {
+        let mut proxies = status.zones.iter().flat_map(|zone| &zone.proxies);
+        proxies.any(|proxy| proxy.id == "default/idle" && proxy.reason.contains(KEY))
+    })
+    .await;
     playground.stop().await;
 }

@@ -120,6 +120,18 @@ pub struct ConfigDumpParameter {
     pub include_eds: Option<bool>,
 }
 
+/// Selects Envoy's statistics and their format.
+#[derive(Clone, Debug, Default, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct EnvoyAdminParameters {
+    /// With `json`, Envoy's JSON format instead of text.
+    pub format: Option<String>,
+    /// With `false`, includes the statistics that Envoy has never updated.
+    pub usedonly: Option<bool>,
+    /// RE2 expression that selects statistics by name, of at most 1,024 bytes.
+    pub filter: Option<String>,
+}
+
 /// Makes a write conditional.
 #[derive(Clone, Debug, Default, IntoParams)]
 #[into_params(parameter_in = Header)]

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+/// Maximum size of a page of the Envoy admin API that an agent returns to its zone, in bytes.
+pub const MAX_ADMIN_PAGE_BYTES: usize = 16 << 20;
+
 /// Response to `GET /torii/proxies/{mesh}/{name}/config`. Each map holds Envoy resources by name,
 /// in the protobuf JSON mapping. Private keys are masked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -38,7 +41,7 @@ pub struct ProxyConfigByType {
     pub xds: BTreeMap<String, BTreeMap<String, Value>>,
 }
 
-/// The dynamic resources of a proxy in the format of Envoy's `/config_dump`.
+/// The configuration of a proxy in the format of Envoy's `/config_dump`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EnvoyConfigDump {
     /// One `envoy.admin.v3` dump message per xDS type.

@@ -16,10 +16,12 @@ pub struct DataplaneTokenRequest {
     /// Mesh of the Dataplane.
     #[schema(required, example = "default")]
     pub mesh: String,
-    /// Allowed values for each tag of the Dataplane.
+    /// Allowed values for each tag of the Dataplane. With `kuma.io/service`, the Dataplane can have
+    /// no other tags, except `kuma.io/zone` and the `kuma.io/protocol` of an application.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<BTreeMap<String, Vec<String>>>,
-    /// Proxy type: `dataplane`, `ingress`, `egress` or empty.
+    /// Proxy type: `sidecar`, `delegated-gateway` or `builtin-gateway`. Kuma's values `dataplane`,
+    /// `ingress`, `egress` and the empty string are accepted too.
     pub r#type: String,
     /// Workload that the Dataplane belongs to.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -71,7 +73,7 @@ pub struct TokenRecord {
     /// Mesh of the Dataplane.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub mesh: String,
-    /// The user's groups, the zone's scopes or the Dataplane's tags.
+    /// The user's groups, the zone's scopes or the Dataplane's type and tags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rights: Vec<String>,
     /// Expiration time.
@@ -171,4 +173,22 @@ pub struct WhoAmI {
     /// Groups that the user belongs to.
     #[serde(default)]
     pub groups: Vec<String>,
+}
+
+/// Response to `GET /torii/zones/{name}/connection`: what a client needs to call a zone directly.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ZoneConnection {
+    /// URLs of the zone's REST API, as the zone reports them.
+    pub addresses: Vec<String>,
+    /// The zone's CA certificate as PEM.
+    pub ca: String,
+    /// A copy of the caller's token that only this zone accepts. It expires and is revoked together
+    /// with the original.
+    pub token: String,
+}
+
+impl std::fmt::Debug for ZoneConnection {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "ZoneConnection({:?})", self.addresses)
+    }
 }

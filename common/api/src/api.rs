@@ -15,6 +15,7 @@ use torii_store::{Change, Store, View};
 use crate::resources::projected_state::ProjectedState;
 use crate::resources::watch::WatchEventCache;
 use crate::server::problem::Problem;
+use crate::tokens::key_usage::SigningKeyUsers;
 use crate::tokens::keys::TokenKeys;
 
 /// Server process details returned by `GET /`.
@@ -127,6 +128,8 @@ pub struct Api {
     pub admission_hooks: Arc<dyn AdmissionHooks>,
     /// Waits for a second replica of each write. `None` if the store itself is replicated.
     pub replication_barrier: Option<Arc<dyn ReplicationBarrier>>,
+    /// Finds who uses a signing key before it is removed. `None` if nobody connects to this server.
+    pub(crate) key_users: Option<Arc<dyn SigningKeyUsers>>,
     /// Details returned by `GET /`.
     pub server_info: Arc<ServerInfo>,
     /// URL scheme of links in responses: `https` or `http`.
@@ -151,6 +154,7 @@ impl Api {
             keys,
             admission_hooks: Arc::new(NoopAdmissionHooks),
             replication_barrier: None,
+            key_users: None,
             server_info: Arc::new(server_info),
             scheme: "https",
             timeout: Duration::from_secs(30),
@@ -180,6 +184,13 @@ impl Api {
         replication_barrier: Arc<dyn ReplicationBarrier>,
     ) -> Self {
         self.replication_barrier = Some(replication_barrier);
+        self
+    }
+
+    /// Makes the removal of a signing key check who is connected with it.
+    #[must_use]
+    pub fn with_key_users(mut self, key_users: Arc<dyn SigningKeyUsers>) -> Self {
+        self.key_users = Some(key_users);
         self
     }
 

@@ -6,6 +6,7 @@
 
 mod attachments;
 mod document;
+mod envoy_admin;
 mod gateway;
 pub mod hostnames;
 mod mesh;
@@ -21,17 +22,12 @@ mod zone;
 use std::fmt;
 use std::sync::Arc;
 
-use axum::response::Response;
 use torii_api_types::status;
-use torii_auth::Action;
-use torii_resource::kinds::{ZoneEgress, ZoneIngress};
-use torii_resource::{Kind as _, Mode};
+use torii_resource::Mode;
 use torii_store::View;
-use utoipa_axum::routes;
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::read::current_view;
-use crate::server::path::UrlPath;
 use crate::server::problem::Problem;
 use crate::server::routes::Routes;
 
@@ -53,79 +49,7 @@ impl fmt::Debug for InsightSource {
 
 /// Returns the inspect routes. Their handlers require an [`InsightSource`] extension.
 pub fn routes() -> Routes {
-    overview_routes::routes()
-        .merge(policy_routes::routes())
-        .route(Action::ReadProxyConfig, || routes!(dataplane_admin))
-        .also_at(
-            "/meshes/{mesh}/dataplanes/{name}/clusters",
-            "getDataplaneClusters",
-        )
-        .route(Action::ReadProxyConfig, || routes!(ingress_admin))
-        .also_at("/zoneingresses/{name}/clusters", "getZoneIngressClusters")
-        .route(Action::ReadProxyConfig, || routes!(egress_admin))
-        .also_at("/zoneegresses/{name}/clusters", "getZoneEgressClusters")
-}
-
-/// Rejects a request for the Envoy admin API of a Dataplane.
-#[utoipa::path(
-    get,
-    path = "/meshes/{mesh}/dataplanes/{name}/stats",
-    operation_id = "getDataplaneStats",
-    tag = "Proxies",
-    responses(
-        (status = 405, description = "Always. The error shows how to query Envoy on its host."),
-    ),
-)]
-async fn dataplane_admin(
-    UrlPath((mesh, name)): UrlPath<(String, String)>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    reject_admin_request(&request, &name, &mesh)
-}
-
-/// Rejects a request for the Envoy admin API of a ZoneIngress.
-#[utoipa::path(
-    get,
-    path = "/zoneingresses/{name}/stats",
-    operation_id = "getZoneIngressStats",
-    tag = "Proxies",
-    responses(
-        (status = 405, description = "Always. The error shows how to query Envoy on its host."),
-    ),
-)]
-async fn ingress_admin(
-    UrlPath(name): UrlPath<String>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    reject_admin_request(&request, &name, ZoneIngress::DESCRIPTOR.name)
-}
-
-/// Rejects a request for the Envoy admin API of a ZoneEgress.
-#[utoipa::path(
-    get, path = "/zoneegresses/{name}/stats", operation_id = "getZoneEgressStats", tag = "Proxies",
-    responses(
-        (status = 405, description = "Always. The error shows how to query Envoy on its host."),
-    ),
-)]
-async fn egress_admin(
-    UrlPath(name): UrlPath<String>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    reject_admin_request(&request, &name, ZoneEgress::DESCRIPTOR.name)
-}
-
-/// Rejects requests for Envoy's admin API, which is reachable only through a Unix socket on the
-/// proxy's host.
-fn reject_admin_request(
-    request: &AuthenticatedRequest,
-    name: &str,
-    scope: &str,
-) -> Result<Response, Problem> {
-    request.require(Action::ReadProxyConfig)?;
-    let dir = format!("sockets-{name}-{scope}");
-    Err(Problem::not_allowed(format!(
-        "the control plane cannot access Envoy's admin API. On the proxy's host, run `curl --unix-socket DIR/{dir}/admin.sock http://envoy/stats` (or /clusters), where DIR is the --work-dir of `torii dp run`. `torii status` lists unhealthy endpoints"
-    )))
+    overview_routes::routes().merge(policy_routes::routes())
 }
 
 /// The store view and zone status from which a response is built.

@@ -31,4 +31,5 @@ pub use server::path::UrlPath;
 pub use server::problem::{Parameter, Problem, title};
 pub use server::router::{router, router_with, routes};
 pub use server::routes::{RestRoute, Routes};
+pub use tokens::key_usage::{SigningKeyUsage, SigningKeyUsers};
 pub use tokens::keys::TokenKeys;

@@ -2,6 +2,7 @@
 //!
 //! This module validates requests. Signing and keys are in `torii_auth`. Tokens are never logged.
 
+pub(crate) mod key_usage;
 pub(crate) mod keys;
 pub(crate) mod sign;
 pub mod token_lifecycle;
@@ -14,7 +15,7 @@ use http::{HeaderValue, StatusCode, header};
 use serde::de::DeserializeOwned;
 use torii_api_types::tokens::{DataplaneTokenRequest, UserTokenRequest, ZoneTokenRequest};
 use torii_auth::token::TEN_YEARS;
-use torii_auth::{Action, duration};
+use torii_auth::{Action, DataplaneRole, duration};
 use torii_resource::Violations;
 
 use crate::authn::authz;
@@ -47,13 +48,11 @@ pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Resp
         if body.mesh.is_empty() {
             violations.add("mesh", REASON_EMPTY);
         }
-        if !matches!(
-            body.r#type.as_str(),
-            "" | "dataplane" | "ingress" | "egress"
-        ) {
+        let kuma_types = ["", "dataplane", "ingress", "egress"];
+        if DataplaneRole::parse(&body.r#type).is_none() && !kuma_types.contains(&&*body.r#type) {
             violations.add(
                 "type",
-                "must be one of [\"dataplane\", \"ingress\", \"egress\"]",
+                r#"must be one of ["sidecar", "delegated-gateway", "builtin-gateway", "dataplane", "ingress", "egress"]"#,
             );
         }
         let tags = body.tags.iter().flatten();

@@ -21,9 +21,13 @@ pub struct NoSigningKey {
 
 impl NoSigningKey {
     pub(crate) fn new(family: &TokenFamily, kid: u64) -> Self {
-        let key = family.signing_key(kid);
+        let key = match family {
+            // Name the secret as it is called on the global control plane.
+            TokenFamily::GlobalUser => TokenFamily::User.signing_key(kid),
+            _ => family.signing_key(kid),
+        };
         let secret = match family {
-            TokenFamily::User | TokenFamily::Zone => {
+            TokenFamily::User | TokenFamily::GlobalUser | TokenFamily::Zone => {
                 format!("GlobalSecret of name \"{}\"", key.name)
             }
             TokenFamily::Dataplane { mesh } => {
@@ -121,6 +125,19 @@ impl KeyRing {
             .ok_or_else(|| NoSigningKey::new(family, 1))
     }
 
+    /// Returns the private key with the given serial.
+    pub(crate) fn signing_key_with_serial(
+        &self,
+        family: &TokenFamily,
+        serial: u64,
+    ) -> Result<&SigningKey, NoSigningKey> {
+        let keys = self.families.get(family);
+        let found = keys.and_then(|keys| keys.signing_keys.get(&serial));
+        found
+            .map(|(key, _)| &**key)
+            .ok_or_else(|| NoSigningKey::new(family, serial))
+    }
+
     /// Returns the public key with the given serial.
     pub fn public_key(&self, family: &TokenFamily, serial: u64) -> Option<&PublicKey> {
         let (key, _) = self.families.get(family)?.public_keys.get(&serial)?;
@@ -139,11 +156,14 @@ impl KeyRing {
             })
     }
 
-    /// Returns whether a token ID is on the family's revocation list.
+    /// Returns whether a token ID is on the family's revocation list. A zone's own list also applies
+    /// to users of the global control plane, so that they can be locked out while it is down.
     pub fn is_revoked(&self, family: &TokenFamily, token_id: &str) -> bool {
-        self.families
-            .get(family)
-            .is_some_and(|keys| keys.revoked_ids.contains(token_id))
+        let is_listed = |family| {
+            let keys = self.families.get(family);
+            keys.is_some_and(|keys| keys.revoked_ids.contains(token_id))
+        };
+        is_listed(family) || *family == TokenFamily::GlobalUser && is_listed(&TokenFamily::User)
     }
 }
 

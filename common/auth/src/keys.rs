@@ -38,8 +38,11 @@ pub enum KeyError {
 /// A class of tokens with its own signing keys and revocation list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TokenFamily {
-    /// User tokens. The keys are GlobalSecrets that never leave the control plane.
+    /// User tokens of this control plane. The private keys are GlobalSecrets that never leave it.
     User,
+    /// In a zone, the user tokens of the global control plane. The zone has only their public keys
+    /// and revocation list, under names that differ from those of its own.
+    GlobalUser,
     /// Zone tokens. The global control plane has the private keys and zones have the public keys.
     Zone,
     /// Dataplane tokens of one mesh. The keys are Secrets in that mesh. The global control plane
@@ -66,9 +69,15 @@ pub enum KeySecretRole {
 pub const FIRST_ZONE_SERIAL: u64 = 1_000_000;
 
 impl TokenFamily {
+    /// Returns whether the family's tokens authenticate users.
+    pub fn is_user(&self) -> bool {
+        matches!(self, Self::User | Self::GlobalUser)
+    }
+
     fn signing_prefix(&self) -> String {
         match self {
             Self::User => "user-token-signing-key".to_owned(),
+            Self::GlobalUser => "global-user-token-signing-key".to_owned(),
             Self::Zone => "zone-token-signing-key".to_owned(),
             Self::Dataplane { mesh } => format!("dataplane-token-signing-key-{mesh}"),
         }
@@ -77,6 +86,7 @@ impl TokenFamily {
     fn revocations_name(&self) -> String {
         match self {
             Self::User => "user-token-revocations".to_owned(),
+            Self::GlobalUser => "global-user-token-revocations".to_owned(),
             Self::Zone => "zone-token-revocations".to_owned(),
             Self::Dataplane { mesh } => format!("dataplane-token-revocations-{mesh}"),
         }
@@ -85,12 +95,12 @@ impl TokenFamily {
     /// Returns the name of the zone-local revocation list, which applies in addition to the global
     /// list.
     fn zone_revocations_name(&self) -> Option<String> {
-        (*self != Self::User).then(|| format!("zones-{}", self.revocations_name()))
+        (!self.is_user()).then(|| format!("zones-{}", self.revocations_name()))
     }
 
     fn secret_key(&self, name: &str) -> ResourceKey {
         match self {
-            Self::User | Self::Zone => ResourceKey::of::<GlobalSecret>("", name),
+            Self::User | Self::GlobalUser | Self::Zone => ResourceKey::of::<GlobalSecret>("", name),
             Self::Dataplane { mesh } => ResourceKey::of::<Secret>(mesh, name),
         }
     }
@@ -111,6 +121,7 @@ impl TokenFamily {
     fn public_prefix(&self) -> Option<String> {
         match self {
             Self::User => None,
+            Self::GlobalUser => Some("global-user-token-signing-public-key".to_owned()),
             Self::Zone => Some("zone-token-signing-public-key".to_owned()),
             Self::Dataplane { mesh } => Some(format!("dataplane-token-signing-public-key-{mesh}")),
         }
@@ -136,7 +147,9 @@ impl TokenFamily {
     /// a revocation list.
     pub fn from_resource_key(key: &ResourceKey) -> Option<(Self, KeySecretRole)> {
         let candidates = match key.kind.as_str() {
-            name if name == GlobalSecret::DESCRIPTOR.name => vec![Self::User, Self::Zone],
+            name if name == GlobalSecret::DESCRIPTOR.name => {
+                vec![Self::User, Self::GlobalUser, Self::Zone]
+            }
             name if name == Secret::DESCRIPTOR.name => vec![Self::Dataplane {
                 mesh: key.mesh.clone(),
             }],

@@ -21,8 +21,8 @@ pub use keys::{KeyError, PublicKey, SigningKey, TokenFamily};
 pub use principal::{DataplaneToken, Principal, ProxyToken, ZoneProxyToken};
 pub use rbac::{Action, Identity, PermissionDenied, check};
 pub use token::{
-    Claims, DataplaneClaims, IssueError, NodeClaims, TokenError, TokenKind, UserClaims, ZoneClaims,
-    ZoneScope, bearer, bearer_or_raw,
+    Claims, DataplaneClaims, DataplaneRole, IssueError, NodeClaims, TokenError, TokenKind,
+    UserClaims, ZoneClaims, ZoneScope, bearer, bearer_or_raw,
 };
 pub use trust_bundle::TrustBundle;
 pub use validity::Validity;

@@ -19,7 +19,8 @@ use crate::keyring::{KeyRing, NoSigningKey};
 use crate::keys::{FIRST_ZONE_SERIAL, PublicKey, TokenFamily};
 use crate::rbac::Identity;
 use crate::token::{
-    self, DataplaneClaims, NodeClaims, TokenError, TokenKind, UserClaims, ZoneClaims, ZoneScope,
+    self, DataplaneClaims, IssueError, NodeClaims, TokenError, TokenKind, UserClaims, ZoneClaims,
+    ZoneScope,
 };
 use crate::validity::Validity;
 
@@ -40,6 +41,8 @@ pub struct Principal {
 #[derive(Clone)]
 pub(crate) struct Credential {
     pub(crate) kind: TokenKind,
+    /// The only zone that accepts the token, if it is restricted to one.
+    pub(crate) zone: Option<String>,
     pub(crate) family: TokenFamily,
     pub(crate) serial: u64,
     pub(crate) key: PublicKey,
@@ -107,6 +110,62 @@ impl Principal {
             }),
             Err(error) => Err(error),
         }
+    }
+
+    /// Authenticates a user of `zone`, with a token of that zone or of its global control plane.
+    ///
+    /// # Errors
+    /// Fails if the token is invalid or restricted to another zone.
+    pub fn user_in_zone(
+        token: &str,
+        zone: &str,
+        ring: &KeyRing,
+        now: Timestamp,
+    ) -> Result<Self, TokenError> {
+        match Self::user(token, ring, now) {
+            Err(TokenError::UnknownKey { .. } | TokenError::BadSignature { .. }) => {}
+            result => return result,
+        }
+        let family = TokenFamily::GlobalUser;
+        let (claims, credential) =
+            token::verify_with_credential::<UserClaims>(token, ring, &family, now)?;
+        // Join tokens are signed with the same keys.
+        if claims.name.is_empty() {
+            return Err(TokenError::Malformed {
+                kind: TokenKind::User,
+                reason: "missing user name",
+            });
+        }
+        match &credential.zone {
+            Some(only) if only != zone => Err(TokenError::OnlyForZone { zone: only.clone() }),
+            _ => Ok(Self::with_credential(claims.identity(), credential)),
+        }
+    }
+
+    /// Issues a copy of this user's token that only `zone` accepts, so that a compromised zone
+    /// cannot use it anywhere else. The copy expires and is revoked together with the original.
+    /// Returns `None` if the caller is not a user.
+    ///
+    /// # Errors
+    /// Fails if this control plane does not have the token's private signing key.
+    pub fn token_for_zone(&self, zone: &str, ring: &KeyRing) -> Result<Option<String>, IssueError> {
+        let (Identity::User { name, groups }, Some(credential)) =
+            (&self.identity, &self.credential)
+        else {
+            return Ok(None);
+        };
+        let claims = UserClaims {
+            name: name.clone(),
+            groups: groups.clone(),
+        };
+        token::copy_for_zone(&claims, credential, zone, ring).map(Some)
+    }
+
+    /// Returns whether the caller's token was signed by the key with this family and serial.
+    pub fn is_signed_by(&self, family: &TokenFamily, serial: u64) -> bool {
+        let credential = self.credential.as_ref();
+        credential
+            .is_some_and(|credential| credential.family == *family && credential.serial == serial)
     }
 
     /// Authenticates the control plane of `zone` with a zone token.
@@ -299,13 +358,9 @@ impl DataplaneToken {
         Ok(())
     }
 
-    /// Checks that a proxy with this token can self-register `dataplane`. See
-    /// [`DataplaneClaims::check_self_registration`].
-    ///
-    /// # Errors
-    /// Fails if the token does not restrict the proxy's services.
-    pub fn check_self_registration(&self, dataplane: &Dataplane) -> Result<(), TokenError> {
-        self.claims.check_self_registration(dataplane)
+    /// Returns the verified claims.
+    pub fn claims(&self) -> &DataplaneClaims {
+        &self.claims
     }
 
     /// Checks the token's claims against a Dataplane and returns the proxy's principal.

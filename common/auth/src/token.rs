@@ -7,6 +7,7 @@
 mod claims;
 mod error;
 mod file;
+mod role;
 
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use crate::principal::Credential;
 pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClaims, ZoneScope};
 pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
+pub use self::role::DataplaneRole;
 
 /// Tokens are backdated by this much to tolerate clock skew (kds §3.2).
 const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(5);
@@ -55,6 +57,9 @@ struct Envelope<'a, C> {
     nbf: i64,
     iat: i64,
     jti: String,
+    /// The only zone that accepts this user token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    aud: Option<&'a str>,
 }
 
 /// Issues a token signed by `key` that is valid from 5 s before `now` until `now + valid_for`.
@@ -72,16 +77,45 @@ pub fn issue<C: Claims>(
     let end = now
         .checked_add(valid_for)
         .map_err(|_| IssueError::TooLong(valid_for))?;
-    let mut header = Header::new(Algorithm::RS256);
-    header.kid = Some(serial.to_string());
     let envelope = Envelope {
         claims,
         exp: end.as_second(),
         nbf: start.as_second(),
         iat: start.as_second(),
         jti: uuid::Uuid::new_v4().to_string(),
+        aud: None,
     };
-    jsonwebtoken::encode(&header, &envelope, key.encoding_key())
+    sign(&envelope, key, serial)
+}
+
+/// Issues a copy of a user token that only `zone` accepts. The copy has the same ID, expiry and
+/// signing key, so whatever invalidates the original also invalidates the copy.
+pub(crate) fn copy_for_zone(
+    claims: &UserClaims,
+    original: &Credential,
+    zone: &str,
+    ring: &KeyRing,
+) -> Result<String, IssueError> {
+    let envelope = Envelope {
+        claims,
+        exp: original.expires_at.as_second(),
+        nbf: original.issued_at.as_second(),
+        iat: original.issued_at.as_second(),
+        jti: original.id.clone(),
+        aud: Some(zone),
+    };
+    let key = ring.signing_key_with_serial(&original.family, original.serial)?;
+    sign(&envelope, key, original.serial)
+}
+
+fn sign<C: Claims>(
+    envelope: &Envelope<'_, C>,
+    key: &SigningKey,
+    serial: u64,
+) -> Result<String, IssueError> {
+    let mut header = Header::new(Algorithm::RS256);
+    header.kid = Some(serial.to_string());
+    jsonwebtoken::encode(&header, envelope, key.encoding_key())
         .map_err(|_| IssueError::Key(C::KIND))
 }
 
@@ -268,8 +302,14 @@ pub(crate) fn verify_with_credential<C: Claims>(
             id: id.to_owned(),
         });
     }
+    let zone = claims.get("aud").and_then(Value::as_str);
+    if let (Some(zone), TokenFamily::User) = (zone, family) {
+        let zone = zone.to_owned();
+        return Err(TokenError::OnlyForZone { zone });
+    }
     let credential = Credential {
         kind,
+        zone: zone.map(str::to_owned),
         family: family.clone(),
         serial,
         key: key.clone(),

@@ -12,7 +12,7 @@ use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
 use torii_api_types::inspect::ServiceInsight;
 use torii_api_types::proxy_config::ProxyConfig;
-use torii_api_types::resources::ResourceList;
+use torii_api_types::resources::{ResourceList, WriteResponse};
 use torii_api_types::status::{SecretPlacement, Status};
 use torii_resource::Outcome;
 use torii_resource::Scope;
@@ -263,7 +263,7 @@ impl RestClient {
     }
 
     /// Deletes a resource and returns the revision of the deletion, if the control plane reports
-    /// it.
+    /// it, and any warnings.
     ///
     /// # Errors
     /// Fails if the resource does not exist or cannot be deleted.
@@ -272,7 +272,7 @@ impl RestClient {
         kind: &Descriptor,
         mesh: &str,
         name: &str,
-    ) -> Result<Option<u64>, ClientError> {
+    ) -> Result<(Option<u64>, Vec<String>), ClientError> {
         let path = format!(
             "{}/{}",
             collection_path(kind, Some(mesh)),
@@ -281,7 +281,8 @@ impl RestClient {
         let response = self
             .request(&HttpRequest::new(Method::DELETE, path))
             .await?;
-        Ok(response.revision().ok())
+        let warnings = response.decode().map(|body: WriteResponse| body.warnings);
+        Ok((response.revision().ok(), warnings.unwrap_or_default()))
     }
 
     /// Returns the status of the control plane and of its zones and proxies.

@@ -6,6 +6,7 @@
 
 mod api;
 pub mod context;
+mod envoy_admin;
 mod error;
 mod fixed_name;
 mod hostnames;

@@ -3,8 +3,9 @@
 use serde::Serialize;
 use torii_api_types::tokens::{
     DataplaneTokenRequest, RevokeRequest, RotateRequest, RotateResponse, TokenList,
-    UserTokenRequest, WhoAmI, ZoneTokenRequest,
+    UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
 };
+use torii_resource::http_path::encode_segment;
 
 use super::{ClientError, HttpRequest, RestClient};
 
@@ -54,6 +55,15 @@ impl RestClient {
         } else {
             Err(response.invalid("the response contains no token"))
         }
+    }
+
+    /// Returns the addresses and CA of a zone, and a copy of the caller's token for that zone.
+    ///
+    /// # Errors
+    /// Fails if the zone is not connected to this global control plane.
+    pub async fn zone_connection(&self, zone: &str) -> Result<ZoneConnection, ClientError> {
+        let path = format!("/torii/zones/{}/connection", encode_segment(zone));
+        self.call(HttpRequest::get(path)).await
     }
 
     /// Lists the metadata of issued tokens. The tokens themselves are not returned.

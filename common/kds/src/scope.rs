@@ -37,6 +37,9 @@ const CLUSTER_ID_CONFIG: &str = "kuma-cluster-id";
 const ZONE_SIGNING_KEY: &str = "zone-token-signing-key";
 const ZONE_PUBLIC_KEY: &str = "zone-token-signing-public-key";
 const ZONE_REVOCATIONS: &str = "zone-token-revocations";
+const USER_SIGNING_KEY: &str = "user-token-signing-key";
+const USER_PUBLIC_KEY: &str = "global-user-token-signing-public-key";
+const USER_REVOCATIONS: &str = "user-token-revocations";
 const MESH_SIGNING_KEY: &str = "dataplane-token-signing-key";
 const MESH_PUBLIC_KEY: &str = "dataplane-token-signing-public-key";
 
@@ -232,6 +235,10 @@ impl SyncScope {
         if let Some(name) = self.public_key_name(&resource.key) {
             return name;
         }
+        // A zone's own list has the same name.
+        if matches!(self, Self::ToZone { .. }) && is_user_revocations(&resource.key) {
+            return format!("global-{USER_REVOCATIONS}");
+        }
         // Forwarded resources always get hashed names, because different zones often use the same
         // name.
         let forwarded = matches!(self, Self::ToZone { .. }) && is_forwarded(resource);
@@ -253,6 +260,7 @@ impl SyncScope {
     fn public_key_name(&self, key: &ResourceKey) -> Option<String> {
         match self {
             Self::ToZone { variant, .. } => zone_public_key_name(key)
+                .or_else(|| user_public_key_name(key))
                 .or_else(|| mesh_public_key_name(key).filter(|_| *variant == Variant::Torii)),
             Self::ToGlobal { .. } => None,
         }
@@ -337,7 +345,7 @@ fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
 
 /// Applies the allowlist for system kinds (kds §4.9, §10.2 P10). Zones receive the cluster ID, the
 /// trust bundle, VIP allocations, and the public keys and revocation list of zone tokens, which
-/// they need to authenticate ingresses and egresses.
+/// they need to authenticate ingresses and egresses. Torii zones also receive those of user tokens.
 fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
     match resource.key.kind.as_str() {
         "Config" => match resource.key.name.as_str() {
@@ -346,7 +354,11 @@ fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
             name => name == CLUSTER_ID_CONFIG,
         },
         "GlobalSecret" => {
-            zone_public_key_name(&resource.key).is_some() || resource.key.name == ZONE_REVOCATIONS
+            let key = &resource.key;
+            let is_for_users = user_public_key_name(key).is_some() || is_user_revocations(key);
+            zone_public_key_name(key).is_some()
+                || key.name == ZONE_REVOCATIONS
+                || is_for_users && variant == Variant::Torii
         }
         // Do not sync a signing key that is named after another mesh. No zone uses it.
         "Secret" if resource.key.name.starts_with(MESH_SIGNING_KEY) => {
@@ -364,6 +376,16 @@ fn zone_public_key_name(key: &ResourceKey) -> Option<String> {
     }
     let serial = serial_suffix(&key.name, ZONE_SIGNING_KEY)?;
     Some(format!("{ZONE_PUBLIC_KEY}{serial}"))
+}
+
+/// Returns the name under which Torii zones receive `user-token-signing-key-N`.
+fn user_public_key_name(key: &ResourceKey) -> Option<String> {
+    let serial = serial_suffix(&key.name, USER_SIGNING_KEY)?;
+    (key.kind.as_str() == "GlobalSecret").then(|| format!("{USER_PUBLIC_KEY}{serial}"))
+}
+
+fn is_user_revocations(key: &ResourceKey) -> bool {
+    key.kind.as_str() == "GlobalSecret" && key.name == USER_REVOCATIONS
 }
 
 /// Returns the name under which Torii zones receive `dataplane-token-signing-key-MESH-N`. A key

@@ -57,6 +57,10 @@ impl ProxyQuerySource for ZoneQueryRouter {
                 (mesh, proxy)
             }
             Subject::Config(target) => (target.mesh.clone(), target.name.clone()),
+            Subject::Admin(target) => (target.mesh.clone(), target.name.clone()),
+            Subject::KeyUsers(_) | Subject::Connection(_) => {
+                return Err(Problem::internal(ERROR_TITLE));
+            }
         };
         self.query_owning_zone((&mesh, &proxy), zone, subject).await
     }
@@ -124,12 +128,17 @@ fn with_zone_local_name(subject: Subject, name: &str) -> Subject {
             name.clone_into(&mut target.name);
             Subject::Config(target)
         }
+        Subject::Admin(mut target) => {
+            name.clone_into(&mut target.name);
+            Subject::Admin(target)
+        }
+        Subject::KeyUsers(_) | Subject::Connection(_) => subject,
     }
 }
 
 impl ZoneQueryRouter {
     /// Looks up a zone by name.
-    fn find_zone(&self, name: &str) -> Result<ReportedZone, Problem> {
+    pub(super) fn find_zone(&self, name: &str) -> Result<ReportedZone, Problem> {
         let found = self.zones().into_iter().find(|zone| zone.name == name);
         found.ok_or_else(|| {
             let detail = format!("zone {name} not found; run `torii get zones` to list zones");
@@ -209,7 +218,7 @@ impl ZoneQueryRouter {
     }
 }
 
-fn new_query(subject: Subject) -> Query {
+pub(super) fn new_query(subject: Subject) -> Query {
     Query {
         subject: Some(subject),
         ..Query::default()

@@ -102,6 +102,7 @@ impl QueryProtocol for KumaQueryProtocol {
                     id,
                     status: StatusCode::OK.as_u16().into(),
                     body,
+                    plain_text: false,
                 };
             }
             Some(Dump::Error(reason)) => reason,
@@ -118,6 +119,7 @@ fn error_result(id: u64, problem: &Problem) -> QueryResult {
         status: problem.status.as_u16().into(),
         // Serialization cannot fail because the value contains only strings and numbers.
         body: serde_json::to_vec(&problem.document()).unwrap_or_default(),
+        plain_text: false,
     }
 }
 

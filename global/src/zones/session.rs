@@ -67,7 +67,8 @@ pub(super) async fn run_until_closed(
         status = streaming => status,
         reason = registration.closed() => Status::unavailable(reason),
         cause = wait_until_invalid(client.principal.clone(), zones.keys.clone()) => match cause {
-            ReauthError::Token(error) => Status::unauthenticated(error.client_message()),
+            // The token was verified before, so the zone may learn which key is missing.
+            ReauthError::Token(error) => Status::unauthenticated(error.to_string()),
             ReauthError::Stopped => Status::unavailable(cause.to_string()),
         },
         () = zones.stop.cancelled() => Status::unavailable("this global node is shutting down; reconnect to another node"),

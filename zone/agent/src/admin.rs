@@ -2,12 +2,16 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use http::{HeaderMap, Method};
 use torii_ir::SecretName;
 
 use super::drain::DownstreamLoad;
-use super::unix_http::send_request;
+use super::unix_http::{send_limited_request, send_request};
+
+/// Timeout for a page that an operator requested. Envoy takes seconds to dump thousands of routes.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client for one Envoy's admin API.
 #[derive(Clone, Debug)]
@@ -75,6 +79,23 @@ impl EnvoyAdmin {
     /// Fails if the admin request fails.
     pub async fn get(&self, path: &str) -> io::Result<String> {
         self.request(Method::GET, path).await
+    }
+
+    /// Fetches an admin endpoint that can be large and slow.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails or the response is longer than `max_bytes`.
+    pub(crate) async fn get_at_most(&self, path: &str, max_bytes: usize) -> io::Result<Vec<u8>> {
+        let limits = (PAGE_TIMEOUT, max_bytes);
+        let response =
+            send_limited_request(&self.socket, Method::GET, path, HeaderMap::new(), limits).await?;
+        match response.status() {
+            status if status.is_success() => Ok(response.into_body().into()),
+            status => {
+                let text = String::from_utf8_lossy(response.body());
+                Err(io::Error::other(format!("{status}: {text}")))
+            }
+        }
     }
 
     async fn request(&self, method: Method, path: &str) -> io::Result<String> {

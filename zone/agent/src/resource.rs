@@ -1,6 +1,6 @@
 //! Parses the Dataplane, ZoneIngress or ZoneEgress given on the command line.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
@@ -8,10 +8,10 @@ use std::path::Path;
 
 use clap::ValueEnum;
 
+use torii_auth::DataplaneRole;
 use torii_resource::Resource;
 use torii_resource::format::universal;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
-use torii_resource::tags::SERVICE;
 use torii_resource::tunnel::TunnelRole;
 use torii_resource::{Kind as _, Stamp};
 
@@ -62,8 +62,10 @@ pub struct StartingProxy {
     pub name: String,
     /// The resource as JSON; empty if it already exists in the zone.
     pub document: String,
-    /// The `kuma.io/service` values of the gateway and inbounds.
-    pub services: BTreeSet<String>,
+    /// Type of the Dataplane; `None` for a zone ingress or egress, or without a `document`.
+    pub role: Option<DataplaneRole>,
+    /// All tags of the gateway and inbounds, as keys and values.
+    pub tags: Vec<(String, String)>,
     /// Envoy's port for redirected outbound traffic, if transparent proxying is enabled.
     pub outbound_port: Option<u16>,
     /// Envoy's port for redirected inbound traffic, if transparent proxying is enabled.
@@ -182,20 +184,25 @@ impl StartingProxy {
         let spec = resource
             .decode::<Dataplane>()
             .map_err(|error| invalid(error.to_string()))?;
+        let role = Some(DataplaneRole::of(&spec));
+        let tags = Dataplane::tags(&spec)
+            .into_iter()
+            .flat_map(|(key, values)| {
+                let values = values.into_iter();
+                values.map(move |value| (key.to_owned(), value.to_owned()))
+            });
+        let tags = tags.collect();
         let networking = spec.networking.unwrap_or_default();
         let expected = ExpectedRedirection::new(&networking);
         let ports = networking.transparent_proxying.unwrap_or_default();
         let port = |number| u16::try_from(number).ok().filter(|port| *port != 0);
-        let inbounds = networking.inbound.iter().map(|inbound| &inbound.tags);
-        let gateway = networking.gateway.iter().map(|gateway| &gateway.tags);
-        let services = gateway.chain(inbounds).filter_map(|tags| tags.get(SERVICE));
-        let services = services.cloned().collect();
         Ok(Self {
             proxy_type,
             mesh: resource.key.mesh,
             name: resource.key.name,
             document: json.to_string(),
-            services,
+            role,
+            tags,
             outbound_port: port(ports.redirect_port_outbound),
             inbound_port: port(ports.redirect_port_inbound)
                 .filter(|_| !networking.inbound.is_empty()),
@@ -301,7 +308,9 @@ networking:
             "edge-gateway"
         );
         assert_eq!(json["networking"]["admin"]["port"], 9901);
-        assert_eq!(proxy.services, BTreeSet::from(["edge-gateway".to_owned()]));
+        let service = ("kuma.io/service".to_owned(), "edge-gateway".to_owned());
+        assert!(proxy.tags.contains(&service), "{:?}", proxy.tags);
+        assert_eq!(proxy.role, Some(DataplaneRole::BuiltinGateway));
         assert_eq!(proxy.outbound_port, None);
         let ports = "{redirectPortInbound: 15006, redirectPortOutbound: 15001}";
         let redirected = format!("{GATEWAY}  transparentProxying: {ports}\n");

@@ -114,7 +114,7 @@ impl AgentFlags {
             zone: &zone,
             retry_timeout: self.retry_timeout.0,
         };
-        let bootstrap = fetch_bootstrap(&client, request, &mut credentials, |reason| {
+        let bootstrap = fetch_bootstrap(&client, request.clone(), &mut credentials, |reason| {
             tracing::warn!(reason, "failed to fetch the Envoy bootstrap; retrying");
         })
         .await?;
@@ -131,10 +131,11 @@ impl AgentFlags {
             }
         })?;
         let xds_proxy = XdsProxy::open(&xds_socket, &zone, credentials, EnvoyAdmin::new(&admin));
-        let xds_proxy = xds_proxy.map_err(|error| DataplaneError::WorkDir {
+        let mut xds_proxy = xds_proxy.map_err(|error| DataplaneError::WorkDir {
             path: xds_socket,
             source: io::Error::other(error),
         })?;
+        xds_proxy.offer_admin_api(&request, EnvoyAdmin::new(&admin));
         let local_services = (dns_server.is_some() || proxy.outbound_port.is_some()).then(|| {
             LocalServices::start(LocalServicesConfig {
                 server: dns_server,

@@ -21,20 +21,42 @@ pub(super) async fn send_request(
     path: &str,
     headers: HeaderMap,
 ) -> io::Result<Response<Bytes>> {
+    let limits = (REQUEST_TIMEOUT, usize::MAX);
+    send_limited_request(socket, method, path, headers, limits).await
+}
+
+/// Like [`send_request`], with a timeout and a maximum size of the response body in bytes.
+///
+/// # Errors
+/// Fails if no complete response arrives within the limits.
+pub(super) async fn send_limited_request(
+    socket: &Path,
+    method: Method,
+    path: &str,
+    headers: HeaderMap,
+    (timeout, max_bytes): (Duration, usize),
+) -> io::Result<Response<Bytes>> {
+    let no_response =
+        |error: reqwest::Error| io::Error::other(format!("no response: {}", root_cause(&error)));
     let builder = direct_client("").map_err(io::Error::other)?;
-    let exchange = async {
-        let client = builder
-            .unix_socket(socket)
-            .timeout(REQUEST_TIMEOUT)
-            .build()?;
-        let request = client.request(method, format!("http://envoy{path}"));
-        let received = request.headers(headers).send().await?;
-        let mut response = Response::new(Bytes::new());
-        *response.status_mut() = received.status();
-        response.headers_mut().clone_from(received.headers());
-        *response.body_mut() = received.bytes().await?;
-        Ok::<_, reqwest::Error>(response)
-    };
-    let response = exchange.await;
-    response.map_err(|error| io::Error::other(format!("no response: {}", root_cause(&error))))
+    let client = builder.unix_socket(socket).timeout(timeout).build();
+    let request = client
+        .map_err(no_response)?
+        .request(method, format!("http://envoy{path}"));
+    let mut received = request.headers(headers).send().await.map_err(no_response)?;
+    let mut body = Vec::new();
+    while let Some(chunk) = received.chunk().await.map_err(no_response)? {
+        if chunk.len() > max_bytes - body.len() {
+            return Err(io::Error::other(format!(
+                "the response is larger than {} MiB; filter it, or request it from {} on the proxy's host",
+                max_bytes >> 20,
+                socket.display()
+            )));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    let mut response = Response::new(Bytes::from(body));
+    *response.status_mut() = received.status();
+    response.headers_mut().clone_from(received.headers());
+    Ok(response)
 }

@@ -5,6 +5,7 @@
 //! its streams and Envoy reconnects with the renewed token, without affecting traffic. Envoy never
 //! sees the token, and has no connection of its own to the zone.
 
+mod admin_stream;
 mod body;
 mod load_reports;
 
@@ -32,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use torii_client::{ClientError, root_cause, tls_config};
 
-use super::{EndpointFailures, EnvoyAdmin, ZoneCredentials};
+use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, ZoneCredentials};
 
 use body::{RequestStream, ResponseStream};
 use load_reports::EnrichedLoadReports;
@@ -49,11 +50,12 @@ const UNAVAILABLE: &str = "14";
 #[derive(Debug)]
 pub(crate) struct XdsProxy {
     shutdown: CancellationToken,
-    _server: JoinSet<()>,
+    forwarder: Arc<StreamForwarder>,
+    tasks: JoinSet<()>,
 }
 
-/// Body of a stream from Envoy to the zone.
-type UpstreamBody = Either<RequestStream, EnrichedLoadReports>;
+/// Body of a stream to the zone, from Envoy or from the agent itself.
+type UpstreamBody = Either<Either<RequestStream, EnrichedLoadReports>, tonic::body::Body>;
 
 type ZoneClient = legacy::Client<HttpsConnector<HttpConnector>, UpstreamBody>;
 
@@ -92,12 +94,19 @@ impl XdsProxy {
             last_error: Arc::default(),
         });
         let listener = UnixListener::bind(socket)?;
-        let mut server = JoinSet::new();
-        server.spawn(accept(listener, forwarder));
+        let mut tasks = JoinSet::new();
+        tasks.spawn(accept(listener, Arc::clone(&forwarder)));
         Ok(Self {
             shutdown,
-            _server: server,
+            forwarder,
+            tasks,
         })
+    }
+
+    /// Lets the zone read the statistics, clusters and config dump of `proxy` from `admin`.
+    pub(crate) fn offer_admin_api(&mut self, proxy: &ProxyRequest, admin: EnvoyAdmin) {
+        let (forwarder, node) = (Arc::clone(&self.forwarder), admin_stream::node(proxy));
+        self.tasks.spawn(admin_stream::run(forwarder, node, admin));
     }
 
     /// Closes the streams gracefully, which makes the zone deregister the proxy, and rejects new
@@ -176,19 +185,28 @@ impl StreamForwarder {
         }
     }
 
-    /// Readdresses the request to the zone and adds the current token. Also returns the client to
-    /// send it with.
+    /// Converts a stream from Envoy to a request to the zone.
     fn to_upstream(
         &self,
         request: Request<Incoming>,
     ) -> Result<(ZoneClient, Request<UpstreamBody>), String> {
-        let (mut head, body) = request.into_parts();
+        let (head, body) = request.into_parts();
         let body = RequestStream::new(body, self.shutdown.clone());
         let body = if head.uri.path() == load_reports::PATH {
             Either::Right(EnrichedLoadReports::new(body, self.failures.clone()))
         } else {
             Either::Left(body)
         };
+        self.readdress(Request::from_parts(head, Either::Left(body)))
+    }
+
+    /// Readdresses the request to the zone and adds the current token. Also returns the client to
+    /// send it with.
+    fn readdress(
+        &self,
+        request: Request<UpstreamBody>,
+    ) -> Result<(ZoneClient, Request<UpstreamBody>), String> {
+        let (mut head, body) = request.into_parts();
         let mut uri = self.zone.clone().into_parts();
         uri.path_and_query = head.uri.into_parts().path_and_query;
         head.uri = Uri::from_parts(uri).map_err(|error| error.to_string())?;

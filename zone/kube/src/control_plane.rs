@@ -16,6 +16,7 @@ use torii_api_types::members::{JoinTokenRequest, MemberInfo};
 use torii_api_types::status::Status;
 use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_api_types::watch::WatchEvent;
+use torii_auth::DataplaneRole;
 use torii_client::context::ControlPlaneTarget;
 use torii_client::{ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient};
 use torii_resource::{Descriptor, ResourceKey};
@@ -201,32 +202,36 @@ impl ControlPlaneClient {
         Ok(self.rest.issue_join_token(&request).await?.token)
     }
 
-    /// Issues a dataplane token for all proxies of one service.
-    pub(crate) async fn dataplane_token(
+    /// Issues a dataplane token for all builtin gateways that have exactly these tags.
+    pub(crate) async fn gateway_token(
         &self,
         mesh: &str,
-        service: &str,
+        tags: &torii_resource::tags::Tags,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
+        let tags = tags.clone().into_iter();
         let request = DataplaneTokenRequest {
             mesh: mesh.to_owned(),
-            tags: Some([("kuma.io/service".to_owned(), vec![service.to_owned()])].into()),
+            tags: Some(tags.map(|(tag, value)| (tag, vec![value])).collect()),
+            r#type: DataplaneRole::BuiltinGateway.to_string(),
             valid_for: go_duration(valid_for),
             ..DataplaneTokenRequest::default()
         };
         Ok(self.rest.issue_dataplane_token(&request).await?)
     }
 
-    /// Issues a dataplane token for one named proxy, valid for any service.
+    /// Issues a dataplane token for one named proxy, whose Dataplane this controller writes.
     pub(crate) async fn proxy_token(
         &self,
         mesh: &str,
         name: &str,
+        role: DataplaneRole,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
         let request = DataplaneTokenRequest {
             mesh: mesh.to_owned(),
             name: name.to_owned(),
+            r#type: role.to_string(),
             valid_for: go_duration(valid_for),
             ..DataplaneTokenRequest::default()
         };

@@ -3,16 +3,21 @@
 
 use std::sync::Arc;
 
-use axum::response::Response;
+use axum::Json;
+use axum::response::{IntoResponse as _, Response};
 
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource;
 use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::query::Subject;
+use torii_proto::torii::status::v1::{AdminPage, AdminRequest, ConfigForm};
+use torii_resource::ResourceKey;
 
+use crate::api::access::ZoneAccess;
 use crate::engine;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::health::endpoint_health::EndpointHealthTracker;
+use crate::proxies::admin_stream::AdminStreams;
 
 /// Handles queries about the zone's proxies. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -23,6 +28,8 @@ pub(crate) struct ProxyQueryHandler {
     pub(crate) engine: engine::EngineHandle,
     pub(crate) snapshots: SnapshotCache,
     pub(crate) endpoint_health: EndpointHealthTracker,
+    pub(crate) admin_streams: AdminStreams,
+    pub(crate) access: Arc<ZoneAccess>,
 }
 
 impl ProxyQuerySource for ProxyQueryHandler {
@@ -39,8 +46,31 @@ impl ProxyQuerySource for ProxyQueryHandler {
                     mesh: target.mesh,
                     name: target.name,
                 };
+                if matches!(form, ConfigForm::Dump | ConfigForm::DumpWithEndpoints) {
+                    let request = AdminRequest {
+                        page: AdminPage::ConfigDump.into(),
+                        include_eds: form == ConfigForm::DumpWithEndpoints,
+                        ..AdminRequest::default()
+                    };
+                    if let Some(live) = self.live_response(&proxy, request).await? {
+                        return Ok(live);
+                    }
+                }
                 self.config_response(proxy, form).await
             }
+            Subject::Admin(target) => {
+                let proxy = ProxyId {
+                    mesh: target.mesh,
+                    name: target.name,
+                };
+                let live = self.live_response(&proxy, target.request.unwrap_or_default());
+                live.await?.ok_or_else(|| self.no_admin_stream(&proxy))
+            }
+            Subject::KeyUsers(key) => {
+                let key = ResourceKey::new(&key.kind, &key.mesh, &key.name);
+                Ok(Json(self.key_users(&key)).into_response())
+            }
+            Subject::Connection(_) => Ok(Json(&self.access.connection).into_response()),
         }
     }
 }

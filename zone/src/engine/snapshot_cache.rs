@@ -13,6 +13,7 @@ use torii_ads::DesiredConfig;
 use torii_mesh::ProxyId;
 use torii_render::{DataplaneFeatures, PerProxyRenderer};
 use torii_resource::{Resource, Revision};
+use torii_store::View;
 
 use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError};
 use crate::proxies::instance_id::ProxyInstanceId;
@@ -220,7 +221,7 @@ impl SnapshotCache {
 
     /// Ends the streams whose tokens do not match a changed Dataplane. Must be called before
     /// anything is rendered from it.
-    pub(crate) fn reauthorize(&self, id: &ProxyId, dataplane: &Resource) {
+    pub(crate) fn reauthorize(&self, id: &ProxyId, dataplane: &Resource, view: &View) {
         let mut state = self.lock();
         let State {
             authorized,
@@ -230,9 +231,7 @@ impl SnapshotCache {
         let Some(streams) = authorized.get_mut(id) else {
             return;
         };
-        let check = |stream: &AuthorizedStream| {
-            stream.proxy.reauthorize(&dataplane.spec, &dataplane.labels)
-        };
+        let check = |stream: &AuthorizedStream| stream.proxy.reauthorize(dataplane, view);
         let unauthorized: Vec<_> = streams
             .iter()
             .filter_map(|(stream_id, stream)| Some((*stream_id, check(stream).err()?)))
@@ -250,6 +249,28 @@ impl SnapshotCache {
                 let _ = stream.revoked.send(reason);
             }
         }
+    }
+
+    /// Like [`reauthorize`](Self::reauthorize), for the tokens that a changed MeshGateway affects.
+    pub(crate) fn reauthorize_untyped(&self, view: &View) {
+        for id in self.find_authorized(AuthenticatedProxy::has_untyped_token) {
+            if let Some(dataplane) = view.get(&id.key()) {
+                self.reauthorize(&id, dataplane, view);
+            }
+        }
+    }
+
+    /// Returns the proxies that have an authorized stream for which `matches` is true.
+    pub(crate) fn find_authorized(
+        &self,
+        matches: impl Fn(&AuthenticatedProxy) -> bool,
+    ) -> Vec<ProxyId> {
+        let state = self.lock();
+        let proxies = state.authorized.iter();
+        proxies
+            .filter(|(_, streams)| streams.values().any(|stream| matches(&stream.proxy)))
+            .map(|(id, _)| id.clone())
+            .collect()
     }
 
     /// Closes all ADS streams so that Envoys reconnect. Needed when revisions may go backward,

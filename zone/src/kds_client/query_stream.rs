@@ -2,6 +2,7 @@
 
 use axum::body::to_bytes;
 use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -65,34 +66,31 @@ async fn handle_query(handler: &ProxyQueryHandler, query: Query) -> QueryResult 
             handler.zone
         ))),
     };
-    let (status, body) = into_parts(result.into_response()).await;
-    if body.len() + ENVELOPE_BYTES <= MAX_MESSAGE_BYTES {
-        return query_result(query.id, status, body);
+    let result = query_result(query.id, result.into_response()).await;
+    if result.body.len() + ENVELOPE_BYTES <= MAX_MESSAGE_BYTES {
+        return result;
     }
     let problem = Problem::new(
         StatusCode::PAYLOAD_TOO_LARGE,
         "Response too large",
         format!(
             "the response ({} MiB) is too large to forward through the global control plane. Query zone {} directly with --context ZONE",
-            body.len() >> 20,
+            result.body.len() >> 20,
             handler.zone
         ),
     );
-    let (status, body) = into_parts(problem.into_response()).await;
-    query_result(query.id, status, body)
+    query_result(query.id, problem.into_response()).await
 }
 
-async fn into_parts(response: Response) -> (StatusCode, Vec<u8>) {
-    let status = response.status();
+async fn query_result(id: u64, response: Response) -> QueryResult {
+    let (head, body) = response.into_parts();
+    let content_type = head.headers.get(CONTENT_TYPE);
     // Cannot fail, because the body is in memory.
-    let body = to_bytes(response.into_body(), usize::MAX).await;
-    (status, body.unwrap_or_default().to_vec())
-}
-
-fn query_result(id: u64, status: StatusCode, body: Vec<u8>) -> QueryResult {
+    let body = to_bytes(body, usize::MAX).await;
     QueryResult {
         id,
-        status: status.as_u16().into(),
-        body,
+        status: head.status.as_u16().into(),
+        body: body.unwrap_or_default().to_vec(),
+        plain_text: content_type.is_some_and(|it| it.as_bytes().starts_with(b"text/plain")),
     }
 }

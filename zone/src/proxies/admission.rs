@@ -36,6 +36,7 @@ use crate::proxies::registration::{RegistrationAction, SubmittedDataplane, decid
 use crate::{engine, proxies::unready, storage::replica};
 
 pub(crate) use stream_authz::NAME_RELEASE_TIMEOUT;
+use stream_authz::name_taken_status;
 
 /// Maximum registration attempts when the Dataplane is modified concurrently.
 const MAX_REGISTRATION_ATTEMPTS: usize = 8;
@@ -185,6 +186,7 @@ impl ProxyAdmission {
                 proxy
             }
         };
+        self.wait_for_engine().await?;
         let opened = self
             .snapshots
             .open(&proxy, first.dataplane_features(), &instance);
@@ -236,7 +238,8 @@ pub(crate) fn verified_token(extensions: &Extensions) -> Result<ProxyToken, Stat
 /// Converts a re-authentication failure to the status that ends the proxy's stream.
 pub(crate) fn reauth_status(failure: ReauthError) -> Status {
     match failure {
-        ReauthError::Token(error) => Status::unauthenticated(error.client_message()),
+        // The token was verified before, so the proxy and its status may name a missing key.
+        ReauthError::Token(error) => Status::unauthenticated(error.to_string()),
         ReauthError::Stopped => Status::unavailable(failure.to_string()),
     }
 }
@@ -311,7 +314,7 @@ impl ProxyAdmission {
                 id.key()
             ))
         })?;
-        AuthenticatedProxy::authorize(token, id, &stored.spec, &stored.labels)
+        AuthenticatedProxy::authorize_stored(token, id, stored, (view, self.allow_name_only_tokens))
             .map_err(|reason| auth_error_status(id, &reason))
     }
 
@@ -326,7 +329,11 @@ impl ProxyAdmission {
             token,
             id,
             resource,
-            (&self.api.mode, self.allow_name_only_tokens),
+            (
+                &self.api.mode,
+                &self.store.view(),
+                self.allow_name_only_tokens,
+            ),
         )
         .map_err(|reason| auth_error_status(id, &reason))
     }
@@ -347,7 +354,9 @@ impl ProxyAdmission {
             // To replace a stored Dataplane, the token must be valid for both the stored and the
             // submitted one.
             if let Some(stored) = existing {
-                let stored_proxy = self.authorize_stored(token, id, &view)?;
+                let stored_proxy = self
+                    .authorize_stored(token, id, &view)
+                    .map_err(|status| name_taken_status(&status))?;
                 match self.registration_action(id, (&submitted, resource), stored, &view)? {
                     RegistrationAction::Keep => match unready::mark_ready(&view, id) {
                         None => return Ok(stored_proxy),

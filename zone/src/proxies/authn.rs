@@ -5,10 +5,16 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use torii_auth::rbac::{Action, check};
-use torii_auth::{Principal, ProxyToken, TokenError, TokenKind, ZoneScope};
+use torii_auth::{
+    DataplaneClaims, DataplaneRole, Principal, ProxyToken, TokenError, TokenKind, ZoneScope,
+};
 use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
-use torii_resource::{AdmissionContext, CompactMap, Mode, ParsedResource};
+use torii_resource::kinds::MeshGateway;
+use torii_resource::meta::label;
+use torii_resource::tags::{SERVICE, Tags, match_rank};
+use torii_resource::{AdmissionContext, CompactMap, Kind as _, Mode, ParsedResource, Resource};
+use torii_store::View;
 
 /// A proxy whose token matches its Dataplane. Created only by [`authorize`](Self::authorize).
 #[derive(Clone, Debug)]
@@ -16,6 +22,7 @@ pub(crate) struct AuthenticatedProxy {
     id: ProxyId,
     token: ProxyToken,
     principal: Principal,
+    allow_name_only: bool,
 }
 
 /// Why a token does not authorize a proxy.
@@ -68,21 +75,64 @@ fn wrong_token_kind(id: &ProxyId) -> TokenError {
     TokenError::WrongKind { kind, found }
 }
 
+/// Checks what Kuma does not: that a token is good for no more than it names. `self_registered` is
+/// whether a proxy submitted the Dataplane. `allow_name_only` restores Kuma's rules for tokens
+/// without a proxy type, except for the tags of a builtin gateway.
+fn check_privileges(
+    claims: &DataplaneClaims,
+    dataplane: &Dataplane,
+    self_registered: bool,
+    allow_name_only: bool,
+) -> Result<(), TokenError> {
+    if allow_name_only && claims.is_untyped() {
+        let is_builtin = DataplaneRole::of(dataplane) == DataplaneRole::BuiltinGateway;
+        return match is_builtin && claims.tags.contains_key(SERVICE) {
+            true => claims.check_least_privilege(dataplane),
+            false => Ok(()),
+        };
+    }
+    if self_registered {
+        claims.check_self_registration(dataplane)?;
+    }
+    claims.check_least_privilege(dataplane)
+}
+
+/// Returns the MeshGateway that may select a builtin gateway with `tags` without naming its service.
+fn wildcard_gateway<'a>(view: &'a View, mesh: &'a str, tags: &Tags) -> Option<&'a Resource> {
+    let gateways = view.list_in(MeshGateway::DESCRIPTOR.name, mesh);
+    let matching = gateways.filter_map(|gateway| {
+        let selectors = gateway.decode::<MeshGateway>().ok()?.selectors;
+        let mut selectors = selectors.iter().map(|selector| &selector.r#match);
+        // The first matching selector ranks a MeshGateway (gateway-xds §1).
+        let rank = selectors.clone().find_map(|it| match_rank(it, tags))?;
+        let names_service = selectors
+            .any(|it| it.get(SERVICE) == tags.get(SERVICE) && match_rank(it, tags).is_some());
+        // Among equal ranks, assume that the wildcard wins.
+        Some(((rank, !names_service), &**gateway))
+    });
+    let ((_, is_wildcard), gateway) = matching.max_by_key(|(order, _)| *order)?;
+    is_wildcard.then_some(gateway)
+}
+
 impl AuthenticatedProxy {
-    /// Checks a verified token against a proxy's Dataplane.
+    /// Checks a verified token against a proxy's Dataplane alone. `allow_name_only` accepts tokens
+    /// from Kuma that name no service.
     ///
     /// # Errors
     /// Fails if the token does not match the Dataplane or does not permit ADS.
     pub(crate) fn authorize(
         token: &ProxyToken,
         id: &ProxyId,
-        spec: &Bytes,
-        labels: &CompactMap,
+        (spec, labels): (&Bytes, &CompactMap),
+        allow_name_only: bool,
     ) -> Result<Self, ProxyAuthError> {
         let principal = match token {
             ProxyToken::Dataplane(token) if !id.is_zone_proxy() => {
                 let dataplane = Dataplane::decode(spec.clone())?;
-                token.authenticate(&id.mesh, &id.name, labels, &dataplane)?
+                let principal = token.authenticate(&id.mesh, &id.name, labels, &dataplane)?;
+                let self_registered = labels.contains_key(label::REGISTERED);
+                check_privileges(token.claims(), &dataplane, self_registered, allow_name_only)?;
+                principal
             }
             ProxyToken::Zone(token) if id.is_zone_proxy() => {
                 token.authenticate(required_scope(id), &id.name)?
@@ -94,34 +144,77 @@ impl AuthenticatedProxy {
             id: id.clone(),
             token: token.clone(),
             principal,
+            allow_name_only,
         })
     }
 
-    /// Checks a verified token against a submitted Dataplane. `allow_name_only` accepts tokens that
-    /// name no service.
+    /// Checks a verified token against a stored Dataplane and the MeshGateways in `view`.
     ///
     /// # Errors
-    /// Fails if the token does not match the Dataplane or does not allow self-registration.
+    /// Fails if the token does not authorize the proxy.
+    pub(crate) fn authorize_stored(
+        token: &ProxyToken,
+        id: &ProxyId,
+        stored: &Resource,
+        (view, allow_name_only): (&View, bool),
+    ) -> Result<Self, ProxyAuthError> {
+        let proxy = Self::authorize(token, id, (&stored.spec, &stored.labels), allow_name_only)?;
+        proxy.check_gateway_selection(&stored.spec, view)?;
+        Ok(proxy)
+    }
+
+    /// Checks a verified token against a submitted Dataplane and the MeshGateways in `view`.
+    ///
+    /// # Errors
+    /// Fails if the token does not authorize the proxy or does not allow self-registration.
     pub(crate) fn authorize_submitted(
         token: &ProxyToken,
         id: &ProxyId,
         resource: &ParsedResource,
-        (mode, allow_name_only): (&Mode, bool),
+        (mode, view, allow_name_only): (&Mode, &View, bool),
     ) -> Result<Self, ProxyAuthError> {
-        if let ProxyToken::Dataplane(token) = token
-            && !allow_name_only
-        {
-            token.check_self_registration(&Dataplane::decode(resource.spec.clone())?)?;
-        }
-        // Check the spec as it will be stored, because the control plane sets the zone tag.
+        // Check the Dataplane as it will be stored: with the zone tag and the registration label.
         let context = AdmissionContext {
             mode,
             mesh: &id.mesh,
             name: &id.name,
             create: false,
         };
-        let spec = resource.kind.validate(&resource.spec, &context)?.spec;
-        Self::authorize(token, id, &spec.into(), &resource.labels)
+        let spec = resource
+            .kind
+            .validate(&resource.spec, &context)?
+            .spec
+            .into();
+        let mut labels = resource.labels.clone();
+        labels.insert(label::REGISTERED, "true");
+        let proxy = Self::authorize(token, id, (&spec, &labels), allow_name_only)?;
+        proxy.check_gateway_selection(&spec, view)?;
+        Ok(proxy)
+    }
+
+    /// Returns whether the token names no proxy type, so that MeshGateways affect what it allows.
+    pub(crate) fn has_untyped_token(&self) -> bool {
+        matches!(&self.token, ProxyToken::Dataplane(token) if token.claims().is_untyped())
+    }
+
+    /// A token without a proxy type may have been issued for a sidecar. It can therefore serve only
+    /// a MeshGateway that names its service, which shows that the service is a gateway.
+    fn check_gateway_selection(&self, spec: &Bytes, view: &View) -> Result<(), ProxyAuthError> {
+        if !self.has_untyped_token() {
+            return Ok(());
+        }
+        let dataplane = Dataplane::decode(spec.clone())?;
+        if DataplaneRole::of(&dataplane) != DataplaneRole::BuiltinGateway {
+            return Ok(());
+        }
+        let gateway = dataplane.networking.unwrap_or_default().gateway;
+        match wildcard_gateway(view, &self.id.mesh, &gateway.unwrap_or_default().tags) {
+            Some(gateway) => {
+                let gateway = gateway.key.name.clone();
+                Err(TokenError::UntypedGateway { gateway }.into())
+            }
+            None => Ok(()),
+        }
     }
 
     /// Returns the proxy id.
@@ -134,15 +227,12 @@ impl AuthenticatedProxy {
         &self.principal
     }
 
-    /// Checks the token again after the Dataplane has changed.
+    /// Checks the token again after the Dataplane or a MeshGateway has changed.
     ///
     /// # Errors
-    /// Fails if the token no longer matches.
-    pub(crate) fn reauthorize(
-        &self,
-        spec: &Bytes,
-        labels: &CompactMap,
-    ) -> Result<(), ProxyAuthError> {
-        Self::authorize(&self.token, &self.id, spec, labels).map(drop)
+    /// Fails if the token no longer authorizes the proxy.
+    pub(crate) fn reauthorize(&self, stored: &Resource, view: &View) -> Result<(), ProxyAuthError> {
+        Self::authorize_stored(&self.token, &self.id, stored, (view, self.allow_name_only))
+            .map(drop)
     }
 }

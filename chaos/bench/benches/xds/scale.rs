@@ -148,6 +148,7 @@ impl Fixture {
                 )]
                 .into(),
             ),
+            r#type: "builtin-gateway".to_owned(),
             valid_for: "1h".to_owned(),
             ..DataplaneTokenRequest::default()
         };

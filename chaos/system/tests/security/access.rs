@@ -8,6 +8,7 @@ mod endpoints;
 mod expectations;
 mod requests;
 mod revocation;
+mod secrets;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,11 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use torii_auth::token;
 
 use crate::error::Failure;
+use crate::output::{Terminal, error};
 use torii_client::RestClient;
 use torii_client::context::{Context, ContextFile, ControlPlaneTarget, RedactedString};
 
@@ -16,8 +18,9 @@ const EXAMPLES: &str = "\
 Example:
   torii context add shop --address https://10.0.0.1:5682,https://10.0.0.2:5682 --ca-file ca.crt --token-file jo.token
 
-The certificate and token are copied into the context file, which only you can read. To issue a token for another user,
-see `torii generate user-token --help`.";
+The certificate and token are copied into the context file, which only you can read. A token that the control plane
+rejects is not added. To issue a token for another user, see `torii generate user-token --help`. For the zones of a global
+control plane, use `torii context add-zones`.";
 
 /// Add a context for a control plane
 #[derive(Args, Debug)]
@@ -48,7 +51,7 @@ pub(super) struct Add {
 }
 
 impl Add {
-    pub(super) fn run(&self) -> Result<String, Failure> {
+    pub(super) async fn run(&self, terminal: Terminal) -> Result<String, Failure> {
         let token = token::from_file(&self.token_file)
             .map_err(|error| Failure::Usage(format!("--token-file: {error}")))?;
         let mut addresses = self.address.iter().cloned();
@@ -60,7 +63,21 @@ impl Add {
             ..Context::default()
         };
         // Reject an unusable context now rather than in every later command.
-        RestClient::new(&ControlPlaneTarget::from_context(&context, Path::new("."))?)?;
+        let client = RestClient::new(&ControlPlaneTarget::from_context(&context, Path::new("."))?)?;
+        match client.with_retry_timeout(Duration::ZERO).ping().await {
+            Ok(_) => {}
+            Err(rejected) if matches!(rejected.status(), Some(401 | 403)) => {
+                let (name, reason) = (&self.name, rejected.summary());
+                return Err(Failure::Other(format!(
+                    "failed to add context {name}: --token-file: {reason}"
+                )));
+            }
+            // The control plane may not be running yet.
+            Err(cause) => error::warn(
+                &format!("the token was not checked: {}", cause.summary()),
+                terminal,
+            ),
+        }
         let path = self.file.path();
         if !ContextFile::add(&path, &self.name, &context)? {
             return Err(Failure::Other(format!(

@@ -67,30 +67,31 @@ fn context_can_be_added_renamed_and_deleted() {
     let (ca, token) = (dir.path().join("ca.crt"), dir.path().join("jo.token"));
     fs::write(&ca, "PEM").unwrap();
     let generated = rcgen::generate_simple_self_signed(vec!["a".to_owned()]).unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
     let add = |name: &str, address: &str| {
-        add::Add {
+        let add = add::Add {
             name: name.to_owned(),
-            address: vec![address.to_owned(), "https://b:1".to_owned()],
+            address: vec![address.to_owned(), "https://127.0.0.2:1".to_owned()],
             ca_file: ca.clone(),
             token_file: token.clone(),
             current: true,
             file: flag(),
-        }
-        .run()
+        };
+        runtime.block_on(add.run(Terminal::detect()))
     };
     let assert_rejected = |address: &str, expected: &str| {
         let error = add("shop", address).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     };
     fs::write(&token, "").unwrap();
-    assert_rejected("https://a:1", "jo.token is empty");
+    assert_rejected("https://127.0.0.1:1", "jo.token is empty");
     fs::write(&token, "a.b.c\n").unwrap();
-    assert_rejected("https://a:1", "no certificate");
+    assert_rejected("https://127.0.0.1:1", "no certificate");
     fs::write(&ca, generated.cert.pem()).unwrap();
     assert_rejected("a", "not an HTTPS URL");
-    add("shop", "https://a:1").unwrap();
+    add("shop", "https://127.0.0.1:1").unwrap();
     assert!(
-        add("east", "https://a:1")
+        add("east", "https://127.0.0.1:1")
             .unwrap_err()
             .to_string()
             .contains("another name")
@@ -107,7 +108,7 @@ fn context_can_be_added_renamed_and_deleted() {
     rename("shop", "work").unwrap();
     let stored = flag().load().unwrap().1;
     assert_eq!(stored.current.as_deref(), Some("work"));
-    assert_eq!(stored.contexts["work"].addresses, ["https://b:1"]);
+    assert_eq!(stored.contexts["work"].addresses, ["https://127.0.0.2:1"]);
     let delete = remove::Delete {
         name: "work".to_owned(),
         file: flag(),

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
 use torii_api_types::tokens::DataplaneTokenRequest;
+use torii_auth::DataplaneRole;
 use torii_resource::tags::SERVICE;
 
 use crate::commands::connect;
@@ -20,11 +22,13 @@ use super::{group_by_key, parse_tag};
 const EXAMPLES: &str = "\
 Examples:
   torii generate dataplane-token --dataplane-file gateway.yaml > gateway.token
-  torii generate dataplane-token --tag kuma.io/service=edge-gateway --valid-for 24h
+  torii generate dataplane-token --proxy-type builtin-gateway --tag kuma.io/service=edge-gateway --valid-for 24h
 
-With --dataplane-file, the token is bound to that Dataplane's name, mesh and services. A token without a service tag
-works only with a Dataplane that already exists in the zone. It does not work with `torii dp run --dataplane-file`,
-because a self-registering proxy could then claim any service. A token issued by a zone is valid only in that zone.
+With --dataplane-file, the token is bound to that Dataplane's name, mesh, proxy type and tags. After you change one of
+them, issue a new token. With --tag, list every tag of the Dataplane except kuma.io/zone and an application's
+kuma.io/protocol. A token with only --name works with a Dataplane that an operator applied to the zone. It does not work
+with `torii dp run --dataplane-file`, because the proxy could then claim any service. A token issued by a zone is valid
+only in that zone.
 
 Tokens expire after 30 days unless you set --valid-for. To renew one, overwrite its file before it expires: `torii dp run`
 rereads the file without interrupting traffic.";
@@ -34,7 +38,7 @@ rereads the file without interrupting traffic.";
 #[command(after_help = EXAMPLES)]
 pub(super) struct DataplaneToken {
     /// YAML or JSON file with the Dataplane to bind the token to (- for standard input)
-    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["name", "tags"])]
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["name", "tags", "proxy_type"])]
     dataplane_file: Option<PathBuf>,
 
     /// Value for {{ KEY }} in the Dataplane (repeatable)
@@ -67,6 +71,14 @@ pub(super) struct DataplaneToken {
     )]
     mesh: String,
 
+    /// Type of the proxy. Without one, the token cannot serve a MeshGateway that selects any service
+    #[arg(
+        long,
+        value_name = "TYPE",
+        value_parser = PossibleValuesParser::new(DataplaneRole::ALL.map(DataplaneRole::as_str))
+    )]
+    proxy_type: Option<String>,
+
     /// Tag that the Dataplane must have; repeat a key to allow more values
     #[arg(long = "tag", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = parse_tag)]
     tags: Vec<(String, String)>,
@@ -92,15 +104,21 @@ impl DataplaneToken {
                     file.display()
                 )));
             }
-            let services = proxy.services.into_iter();
-            self.tags = services
-                .map(|service| (SERVICE.to_owned(), service))
-                .collect();
-            (self.name, self.mesh) = (proxy.name, proxy.mesh);
-        } else if !self.tags.iter().any(|(key, _)| key == SERVICE) {
+            self.proxy_type = proxy.role.map(|role| role.to_string());
+            (self.name, self.mesh, self.tags) = (proxy.name, proxy.mesh, proxy.tags);
+        }
+        if !self.tags.iter().any(|(key, _)| key == SERVICE) {
+            let effect = match self.name.is_empty() {
+                true => "no name and no kuma.io/service tag, so zones reject it by default",
+                false => "no kuma.io/service tag, so it works only with a pre-created Dataplane",
+            };
+            let fix = "add --dataplane-file FILE or --tag kuma.io/service=SERVICE";
+            let warning = format!("the token has {effect}; for a self-registering proxy, {fix}");
+            warn(&warning, terminal);
+        }
+        if self.proxy_type.is_none() {
             warn(
-                "the token has no kuma.io/service tag, so it works only with a pre-created Dataplane; for a self-registering \
-                 proxy, add --dataplane-file FILE or --tag kuma.io/service=SERVICE",
+                "the token is not bound to a proxy type; add --dataplane-file FILE or --proxy-type TYPE",
                 terminal,
             );
         }
@@ -108,7 +126,7 @@ impl DataplaneToken {
             name: self.name,
             mesh: self.mesh,
             tags: Some(group_by_key(&self.tags)),
-            r#type: "dataplane".to_owned(),
+            r#type: self.proxy_type.unwrap_or_else(|| "dataplane".to_owned()),
             workload: String::new(),
             valid_for: self.valid_for.to_go(),
         };

@@ -71,6 +71,12 @@ impl Scope {
 
 impl ZoneToken {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        if self.scope.len() > 1 {
+            crate::output::error::warn(
+                "every holder of this token can use all of its scopes, and so receive the keys of the others; issue one token per scope",
+                terminal,
+            );
+        }
         let scope = self.scope.iter().map(|scope| scope.as_str().to_owned());
         let request = ZoneTokenRequest {
             zone: self.zone,

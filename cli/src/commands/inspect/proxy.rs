@@ -1,23 +1,30 @@
 //! `torii inspect proxy`.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
+use serde_json::Value;
 use torii_mesh::ProxyId;
 
 use crate::commands::{connect, proxy_arg};
 use crate::error::{Exit, Failure};
-use crate::output::{DataFormat, Terminal, print_document};
+use crate::output::{DataFormat, Terminal, error, print, print_document};
 use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 Examples:
   torii inspect proxy default/edge-gateway-1
   torii inspect proxy default/edge-gateway-1 -o json | jq '.listeners | keys'
+  torii inspect proxy default/edge-gateway-1 --type stats --filter upstream_rq_5xx
+  torii inspect proxy default/edge-gateway-1 --type clusters
+  torii inspect proxy default/edge-gateway-1 --type config-dump -o json
 
-The output has the format of `torii translate`, with private keys masked. It is the desired configuration; `torii status`
-shows whether Envoy has acknowledged it. The global control plane forwards the query to the proxy's zone. If the global
-control plane is down, query the zone directly with --context ZONE.";
+By default, the output is the desired configuration in the format of `torii translate`; `torii status` shows whether Envoy
+has acknowledged it. The other types come from the running Envoy and need a proxy that `torii dp run` runs. Private keys are
+always masked. For a zone ingress or egress, use ZoneIngress/NAME or ZoneEgress/NAME.
 
-/// Show the Envoy configuration generated for a connected proxy
+The global control plane forwards the query to the proxy's zone. If the global control plane is down, query the zone
+directly with --context ZONE.";
+
+/// Show a connected proxy's configuration, or its Envoy's live stats, clusters or config dump
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Proxy {
@@ -25,24 +32,83 @@ pub(super) struct Proxy {
     #[arg(value_name = "MESH/NAME", value_parser = proxy_arg::parse)]
     proxy: ProxyId,
 
+    /// What to show
+    #[arg(
+        long = "type",
+        value_name = "TYPE",
+        value_enum,
+        default_value = "config"
+    )]
+    inspected: Inspected,
+
+    /// Show only the stats whose names match this RE2 expression
+    #[arg(long, value_name = "REGEX")]
+    filter: Option<String>,
+
     /// Has no effect; accepted for compatibility
     #[arg(long, hide = true)]
     config: bool,
 
-    /// Output format
-    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
-    output: DataFormat,
+    /// Output format [default: Envoy's text for stats and clusters, otherwise yaml]
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    output: Option<DataFormat>,
 
     #[command(flatten)]
     connection: ConnectionFlags,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Inspected {
+    /// The configuration that the zone generated
+    Config,
+    /// Envoy's statistics that have been updated
+    Stats,
+    /// Envoy's clusters, with the health and counters of each endpoint
+    Clusters,
+    /// The configuration that Envoy runs, with endpoints
+    ConfigDump,
+}
+
 impl Proxy {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        if self.filter.is_some() && self.inspected != Inspected::Stats {
+            return Err(Failure::Usage("--filter requires --type stats".to_owned()));
+        }
         let client = connect(&self.connection, terminal)?;
         let ProxyId { mesh, name } = &self.proxy;
-        let document = client.proxy_config(mesh, name).await?;
-        print_document(&document, self.output.into())?;
+        let output = self.output.unwrap_or_default().into();
+        let is_dump = self.inspected == Inspected::ConfigDump;
+        let is_json = is_dump || self.output.is_some();
+        let mut parameters = vec![("format", if is_json { "json" } else { "text" })];
+        parameters.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
+        let page = match self.inspected {
+            Inspected::Config => {
+                print_document(&client.proxy_config(mesh, name).await?, output)?;
+                return Ok(Exit::Success);
+            }
+            Inspected::Stats => "stats",
+            Inspected::Clusters => "clusters",
+            Inspected::ConfigDump => {
+                parameters = vec![("include_eds", "true")];
+                "xds"
+            }
+        };
+        let text = client.envoy_admin((mesh, name), page, &parameters).await?;
+        if !is_json {
+            print(&text)?;
+            return Ok(Exit::Success);
+        }
+        let document: Value = serde_json::from_str(&text).map_err(|error| {
+            Failure::Other(format!("invalid response from {}: {error}", self.proxy))
+        })?;
+        // Only a running Envoy reports its bootstrap.
+        if is_dump && !text.contains("envoy.admin.v3.BootstrapConfigDump") {
+            error::warn(
+                "this is the desired configuration, because the proxy does not offer its Envoy admin API; run it with `torii dp run`",
+                terminal,
+            );
+        }
+        print_document(&document, output)?;
         Ok(Exit::Success)
     }
 }

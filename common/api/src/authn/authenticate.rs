@@ -9,6 +9,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use jiff::Timestamp;
 use torii_auth::{Principal, TokenError, TokenFamily, TokenKind, token};
+use torii_resource::Mode;
 
 use crate::api::Api;
 use crate::authn::authn_layer::{Authenticator, AuthnRejection};
@@ -26,7 +27,10 @@ impl Authenticator for Api {
             .ok_or(TokenError::Missing {
                 kind: TokenKind::User,
             })
-            .and_then(|token| Principal::user(token, &keys, Timestamp::now()))
+            .and_then(|token| match &*self.mode {
+                Mode::Global => Principal::user(token, &keys, Timestamp::now()),
+                Mode::Zone(zone) => Principal::user_in_zone(token, zone, &keys, Timestamp::now()),
+            })
             .map_err(token_rejection)
     }
 }

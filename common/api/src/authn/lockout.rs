@@ -14,10 +14,7 @@ use crate::resources::system_change::assert_unchanged;
 
 /// Returns whether a resource is a user token key or revocation list.
 pub(crate) fn affects_user_auth(key: &ResourceKey) -> bool {
-    matches!(
-        TokenFamily::from_resource_key(key),
-        Some((TokenFamily::User, _))
-    )
+    TokenFamily::from_resource_key(key).is_some_and(|(family, _)| family.is_user())
 }
 
 /// Checks that a write does not lock out `writer`.

@@ -72,6 +72,7 @@ pub fn routes() -> Routes {
         .route(READ, || routes!(dataplane_dump))
         .route(READ, || routes!(ingress_dump))
         .route(READ, || routes!(egress_dump))
+        .merge(super::envoy_admin::routes())
 }
 
 /// Explains how a gateway would handle a request.
@@ -160,10 +161,10 @@ async fn config_by_type(
     run_query(source, subject, &request).await
 }
 
-/// Returns a Dataplane's desired configuration in the format of Envoy's `/config_dump`.
+/// Returns the live `/config_dump` of a Dataplane's Envoy, with private keys masked.
 ///
-/// It stands in for Envoy's admin API, which other users on the proxy's host cannot access
-/// (control-plane-api §9.2).
+/// For a proxy that `torii dp run` does not run, returns the desired configuration in the same
+/// format, without a bootstrap (control-plane-api §9.2).
 #[utoipa::path(
     get,
     path = "/meshes/{mesh}/dataplanes/{name}/xds",
@@ -185,7 +186,7 @@ async fn dataplane_dump(
     run_query(source, subject, &request).await
 }
 
-/// Returns a ZoneIngress's desired configuration in the format of Envoy's `/config_dump`.
+/// Returns the `/config_dump` of a ZoneIngress's Envoy, as for a Dataplane.
 #[utoipa::path(
     get,
     path = "/zoneingresses/{name}/xds",
@@ -208,7 +209,7 @@ async fn ingress_dump(
     run_query(source, subject, &request).await
 }
 
-/// Returns a ZoneEgress's desired configuration in the format of Envoy's `/config_dump`.
+/// Returns the `/config_dump` of a ZoneEgress's Envoy, as for a Dataplane.
 #[utoipa::path(
     get,
     path = "/zoneegresses/{name}/xds",
@@ -247,7 +248,7 @@ fn config_subject(mesh: String, name: String, form: ConfigForm) -> Subject {
     })
 }
 
-async fn run_query(
+pub(super) async fn run_query(
     Extension(queries): Extension<ProxyQueries>,
     subject: Subject,
     request: &AuthenticatedRequest,

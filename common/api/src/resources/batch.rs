@@ -17,6 +17,7 @@ use crate::resources::read::with_revision;
 use crate::resources::write::{self, BatchError, CommittedWrite, DryRunResult, MetadataUpdates};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Parameter, Problem};
+use crate::tokens::key_usage;
 use crate::{
     authn::authz, inspect::hostnames, resources::decode, resources::probe_warning,
     resources::redact, server::json,
@@ -61,6 +62,14 @@ pub(crate) async fn execute(
     batch
         .warnings
         .extend(probe_warnings(request, &batch.intents));
+    for intent in &batch.intents {
+        let warning = match &intent.op {
+            WriteOp::Put(written) => key_usage::replacement_warning(&request.api, written).await,
+            WriteOp::Delete(key) => key_usage::check_delete(&request.api, key).await?,
+        };
+        let warning = warning.map(|warning| format!("{}: {warning}", intent.key()));
+        batch.warnings.extend(warning);
+    }
     let result = if is_dry_run || !batch.violations.is_empty() {
         let results = write::dry_run(&request.api, &request.principal, &batch.intents).await;
         results.map(|results| dry_run_response(request, &batch, results))

@@ -11,6 +11,7 @@ use crate::resources::precondition::{Precondition, etag, idempotency_key};
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, CommittedWrite, MetadataUpdates, WriteRequest};
 use crate::server::http_errors::{self, RequestRejection};
+use crate::tokens::key_usage;
 use crate::{
     authn::authz, resources::decode, resources::ownership, resources::probe_warning, server::json,
 };
@@ -35,6 +36,7 @@ pub(crate) async fn put(
         &request.api.store.view(),
         &document.resource,
     ));
+    warnings.extend(key_usage::replacement_warning(&request.api, &document.resource).await);
     let key = document.resource.key.clone();
     let write_request = WriteRequest {
         resource: document.resource,
@@ -68,6 +70,8 @@ pub(crate) async fn delete(
 ) -> Result<Response, RequestRejection> {
     let precondition = Precondition::from_headers(&request.headers)?;
     let key = ResourceKey::new(kind.name, mesh, name);
+    authz::check_write(&request.identity, kind)?;
+    let key_warning = key_usage::check_delete(&request.api, &key).await?;
     let written = write::delete(
         &request.api,
         &request.principal,
@@ -82,7 +86,7 @@ pub(crate) async fn delete(
     Ok(write_response(
         StatusCode::OK,
         &written,
-        warning.into_iter().collect(),
+        key_warning.into_iter().chain(warning).collect(),
     ))
 }
 

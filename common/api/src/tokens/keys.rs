@@ -126,7 +126,9 @@ fn load_ring(view: &View) -> KeyRing {
 /// Returns the secrets that can hold the family's keys.
 fn family_secrets<'a>(view: &'a View, family: &TokenFamily) -> Vec<&'a Resource> {
     let secrets: Vec<_> = match family {
-        TokenFamily::User | TokenFamily::Zone => view.list(GlobalSecret::DESCRIPTOR.name).collect(),
+        TokenFamily::User | TokenFamily::GlobalUser | TokenFamily::Zone => {
+            view.list(GlobalSecret::DESCRIPTOR.name).collect()
+        }
         TokenFamily::Dataplane { mesh } => view.list_in(Secret::DESCRIPTOR.name, mesh).collect(),
     };
     secrets.into_iter().map(|resource| &**resource).collect()

@@ -43,12 +43,12 @@ pub(crate) async fn dataplane_token(
         ensure_zone_key(request, &claims.family()).await?;
     }
     let tags = claims.tags.iter();
-    let permissions = tags
-        .map(|(tag, values)| {
-            let values: Vec<&str> = values.iter().map(String::as_str).collect();
-            format!("{tag}={}", values.join("|"))
-        })
-        .collect();
+    let tags = tags.map(|(tag, values)| {
+        let values: Vec<&str> = values.iter().map(String::as_str).collect();
+        format!("{tag}={}", values.join("|"))
+    });
+    let proxy_type = (!claims.is_untyped()).then(|| claims.proxy_type.clone());
+    let permissions = proxy_type.into_iter().chain(tags).collect();
     issue(
         request,
         &claims,
@@ -130,7 +130,7 @@ fn issue_problem(
                     format!("{message}; zone tokens are issued by the global control plane")
                 }
                 (_, TokenFamily::Dataplane { .. }) => message.to_string(),
-                (_, TokenFamily::User | TokenFamily::Zone) => {
+                (_, TokenFamily::User | TokenFamily::GlobalUser | TokenFamily::Zone) => {
                     let kind = match family {
                         TokenFamily::User => TokenKind::User,
                         _ => TokenKind::Zone,

@@ -246,7 +246,7 @@ static KEYS: LazyLock<Vec<Resource>> = LazyLock::new(|| {
             };
             match family {
                 TokenFamily::Dataplane { mesh } => Resource::new::<Secret>(mesh, &key.name, &spec),
-                TokenFamily::User | TokenFamily::Zone => {
+                TokenFamily::User | TokenFamily::GlobalUser | TokenFamily::Zone => {
                     Resource::new::<GlobalSecret>("", &key.name, &spec)
                 }
             }

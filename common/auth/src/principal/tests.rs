@@ -104,18 +104,13 @@ fn dataplane_token_is_verified_before_proxy_lookup() {
         "b",
         "the signing key identifies the mesh"
     );
-    for invalid in [
-        token("a", &OTHER_KEY),
-        token("nowhere", &KEY),
-        "x".to_owned(),
-    ] {
-        let message = verify(&invalid).unwrap_err().client_message();
-        assert_eq!(
-            message,
-            verify("").unwrap_err().client_message(),
-            "all invalid tokens must get the same message"
-        );
-    }
+    let message = |token: &str| verify(token).unwrap_err().client_message();
+    assert_eq!(
+        message(&token("a", &OTHER_KEY)),
+        message(&token("nowhere", &KEY)),
+        "the message must not reveal which meshes exist"
+    );
+    assert!(message(&token("a", &OTHER_KEY)).contains("issued by another control plane"));
     let verified = verify(&token("a", &KEY)).unwrap();
     let authenticate = |mesh, name| {
         verified.authenticate(mesh, name, &CompactMap::default(), &Dataplane::default())

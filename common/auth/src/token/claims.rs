@@ -9,10 +9,11 @@ use serde_json::Value;
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::kinds::{self, ZoneEgress, ZoneIngress};
-use torii_resource::tags::SERVICE;
+use torii_resource::tags::{PROTOCOL, SERVICE, ZONE};
 use torii_resource::{CompactMap, ResourceKey};
 
 use super::error::{TokenError, TokenKind};
+use super::role::DataplaneRole;
 use crate::keys::TokenFamily;
 use crate::rbac::Identity;
 
@@ -81,7 +82,8 @@ pub struct DataplaneClaims {
     /// Allowed values for each of the proxy's tags.
     #[serde(default, deserialize_with = "null_is_default")]
     pub tags: BTreeMap<String, BTreeSet<String>>,
-    /// `dataplane`, `ingress` or `egress`.
+    /// The name of a [`DataplaneRole`]. Kuma's values are `dataplane` and the empty string, which
+    /// name no role, and `ingress` and `egress`, which match no Dataplane.
     #[serde(
         default,
         rename(serialize = "Type", deserialize = "type"),
@@ -285,9 +287,11 @@ impl DataplaneClaims {
                 name: name.to_owned(),
             });
         }
-        if !matches!(self.proxy_type.as_str(), "" | "dataplane") {
+        let role = DataplaneRole::of(dataplane);
+        if !self.is_untyped() && self.proxy_type != role.as_str() {
             return Err(TokenError::WrongType {
                 claimed: self.proxy_type.clone(),
+                role,
             });
         }
         let label = labels.get(WORKLOAD_LABEL).unwrap_or_default();
@@ -314,9 +318,41 @@ impl DataplaneClaims {
         }
         Ok(())
     }
-}
 
-impl DataplaneClaims {
+    /// Returns whether the token names no proxy type, like those that Kuma issues.
+    pub fn is_untyped(&self) -> bool {
+        matches!(self.proxy_type.as_str(), "" | "dataplane")
+    }
+
+    /// Checks that the Dataplane is no more than the token was issued for, which Kuma does not.
+    ///
+    /// A token that names services lists every tag that its proxies may have, because any other tag
+    /// could match a selector that grants a key or a permission. Exempt are the zone, which the
+    /// control plane sets, and the protocol of an application. Any other token must name its proxy
+    /// or workload.
+    ///
+    /// # Errors
+    /// Returns [`TokenError::UnlistedTag`] or [`TokenError::NoSubject`].
+    pub fn check_least_privilege(&self, dataplane: &Dataplane) -> Result<(), TokenError> {
+        if !self.tags.contains_key(SERVICE) {
+            return match self.name.is_empty() && self.workload.is_empty() {
+                true => Err(TokenError::NoSubject),
+                false => Ok(()),
+            };
+        }
+        let has_application = DataplaneRole::of(dataplane) != DataplaneRole::BuiltinGateway;
+        let is_allowed = |tag: &str| {
+            self.tags.contains_key(tag) || tag == ZONE || tag == PROTOCOL && has_application
+        };
+        let mut tags = kinds::Dataplane::tags(dataplane).into_keys();
+        match tags.find(|tag| !is_allowed(tag)) {
+            Some(tag) => Err(TokenError::UnlistedTag {
+                tag: tag.to_owned(),
+            }),
+            None => Ok(()),
+        }
+    }
+
     /// Checks that a proxy can self-register this Dataplane. The token must restrict
     /// `kuma.io/service`, because a token with only a name would let its holder impersonate any
     /// service. [`check`](Self::check) verifies that the services match.

@@ -5,7 +5,12 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
+use super::role::DataplaneRole;
 use crate::keyring::NoSigningKey;
+
+/// The fix for a dataplane token that does not match its Dataplane.
+const REISSUE: &str =
+    "generate a token with `torii generate dataplane-token --dataplane-file FILE`";
 
 /// The kind of a token, by the caller that it identifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -184,13 +189,47 @@ pub enum TokenError {
         name: String,
     },
     /// The dataplane token was issued for a different proxy type.
-    #[error("dataplane token is for proxy type `{claimed}`, but this proxy has type `dataplane`")]
+    #[error(
+        "dataplane token is for proxy type `{claimed}`, but the Dataplane is a `{role}`: {REISSUE}"
+    )]
     WrongType {
         /// The proxy type in the token.
         claimed: String,
+        /// The type of the Dataplane.
+        role: DataplaneRole,
+    },
+    /// The proxy has a tag that the token does not list.
+    #[error(
+        "dataplane token was not issued for the Dataplane's tag `{tag}`: {REISSUE}, or remove the tag"
+    )]
+    UnlistedTag {
+        /// The tag name.
+        tag: String,
+    },
+    /// The dataplane token would match every proxy of its mesh.
+    #[error("dataplane token names neither a proxy nor a service: {REISSUE}")]
+    NoSubject,
+    /// A builtin gateway has a token that may have been issued for a sidecar, and no operator has
+    /// named its service as a gateway.
+    #[error(
+        "dataplane token names no proxy type, so it cannot serve MeshGateway {gateway}, which selects any service: {REISSUE} or with `--proxy-type builtin-gateway`"
+    )]
+    UntypedGateway {
+        /// Name of the MeshGateway.
+        gateway: String,
+    },
+    /// The user token is restricted to a zone other than this control plane.
+    #[error(
+        "user token is valid only in zone `{zone}`: use it with `--context {zone}`, or use a token from `torii generate user-token` on the global control plane"
+    )]
+    OnlyForZone {
+        /// The zone in the token.
+        zone: String,
     },
     /// The proxy lacks a tag that the token requires, or has a value that the token does not allow.
-    #[error("dataplane token allows {allowed:?} for tag `{tag}`, but the Dataplane has {found:?}")]
+    #[error(
+        "dataplane token allows {allowed:?} for tag `{tag}`, but the Dataplane has {found:?}: {REISSUE}"
+    )]
     WrongTags {
         /// The tag name.
         tag: String,
@@ -201,7 +240,7 @@ pub enum TokenError {
     },
     /// A proxy tried to self-register with a token that does not restrict its services.
     #[error(
-        "dataplane token has no `kuma.io/service` tag, so it works only with a pre-created Dataplane, but the proxy self-registers for {services:?}: generate a token with `torii generate dataplane-token --dataplane-file FILE`, or start the zone with --name-only-dataplane-tokens"
+        "dataplane token has no `kuma.io/service` tag, so it works only with a pre-created Dataplane, but the proxy self-registers for {services:?}: {REISSUE}. For tokens from Kuma, you can start the zone with --name-only-dataplane-tokens"
     )]
     NoService {
         /// The services of the Dataplane.
@@ -222,15 +261,13 @@ pub enum TokenError {
 impl TokenError {
     /// Returns the message to send to the client.
     ///
-    /// Missing, malformed and unverifiable tokens all get the same message, so that it reveals
-    /// nothing about this control plane's keys or meshes. Use `Display` to log the actual cause.
+    /// An unknown key and a bad signature get the same message, so that it reveals nothing about
+    /// this control plane's keys or meshes. Use `Display` in logs, and for a client whose token was
+    /// verified before.
     pub fn client_message(&self) -> String {
         match self {
-            Self::Missing { kind }
-            | Self::Malformed { kind, .. }
-            | Self::UnknownKey { kind, .. }
-            | Self::BadSignature { kind } => format!(
-                "missing or invalid {kind} token: generate one with `{}` and send it as `authorization`",
+            Self::UnknownKey { kind, .. } | Self::BadSignature { kind } => format!(
+                "invalid {kind} token: it was issued by another control plane, or its signing key was deleted. A zone accepts its own tokens and those of the global control plane that it has synced from. No other control plane accepts a zone's tokens. Generate a new one with `{}`",
                 kind.issue_command()
             ),
             other => other.to_string(),
@@ -248,13 +285,13 @@ impl TokenError {
             Self::Expired { .. } => "expired token",
             Self::NotYetValid { .. } => "token not yet valid",
             Self::Revoked { .. } => "revoked token",
-            Self::WrongZone { .. } => "wrong zone",
+            Self::WrongZone { .. } | Self::OnlyForZone { .. } => "wrong zone",
             Self::WrongScope { .. } | Self::NoProxyScope { .. } => "wrong scope",
             Self::WrongMesh { .. } => "wrong mesh",
             Self::WrongName { .. } => "wrong proxy name",
-            Self::WrongType { .. } => "wrong proxy type",
-            Self::WrongTags { .. } => "wrong tags",
-            Self::NoService { .. } => "missing service tag",
+            Self::WrongType { .. } | Self::UntypedGateway { .. } => "wrong proxy type",
+            Self::WrongTags { .. } | Self::UnlistedTag { .. } => "wrong tags",
+            Self::NoService { .. } | Self::NoSubject => "missing service tag",
             Self::WrongWorkload { .. } => "wrong workload",
         }
     }
@@ -271,6 +308,7 @@ impl TokenError {
             | Self::WrongKind { .. }
             | Self::Expired { .. }
             | Self::NotYetValid { .. }
+            | Self::OnlyForZone { .. }
             | Self::Revoked { .. } => false,
             Self::WrongZone { .. }
             | Self::WrongScope { .. }
@@ -279,6 +317,9 @@ impl TokenError {
             | Self::WrongName { .. }
             | Self::WrongType { .. }
             | Self::WrongTags { .. }
+            | Self::UnlistedTag { .. }
+            | Self::NoSubject
+            | Self::UntypedGateway { .. }
             | Self::NoService { .. }
             | Self::WrongWorkload { .. } => true,
         }

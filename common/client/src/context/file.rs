@@ -47,7 +47,7 @@ pub enum ContextError {
     },
     /// The named context does not exist.
     #[error(
-        "context {name:?} not found in {}; available contexts: {} (add one with `torii context add`)",
+        "context {name:?} not found in {}; available contexts: {} (add one with `torii context add`, or those of all zones with `torii context add-zones`)",
         .path.display(), list(.available)
     )]
     Unknown {

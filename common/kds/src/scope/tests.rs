@@ -180,8 +180,6 @@ fn global_to_zone_filters_renames_and_labels_resources() {
             &[],
             None,
         ),
-        ("GlobalSecret", "", "user-token-signing-key-1", &[], None),
-        ("GlobalSecret", "", "user-token-revocations", &[], None),
         ("GlobalSecret", "", "admin-user-token", &[], None),
         ("GlobalSecret", "", "cluster-ca-key", &[], None),
         ("GlobalSecret", "", "envoy-admin-ca", &[], None),

@@ -53,7 +53,7 @@ async fn zones_share_encoded_snapshots_and_batches() {
 }
 
 #[tokio::test]
-async fn zones_receive_only_public_zone_token_key_and_no_user_token_key() {
+async fn zones_receive_only_public_zone_and_user_token_keys() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(StoreConfig::single("test", dir.path()), None)
         .await
@@ -71,13 +71,20 @@ async fn zones_receive_only_public_zone_token_key_and_no_user_token_key() {
     store.propose(proposal).await.unwrap();
     let snapshot = Encoder::default().snapshot(Variant::Torii, "c", &store.view());
     let entries: Vec<_> = snapshot.types.into_values().flatten().collect();
-    assert_eq!(entries.len(), 1, "{entries:?}");
-    assert_eq!(&*entries[0].key.name, "zone-token-signing-public-key-1");
-    let body = entries[0].body();
-    let body = String::from_utf8_lossy(&body);
-    assert!(
-        body.contains("PUBLIC KEY") && !body.contains("PRIVATE"),
-        "{body}"
+    let mut names: Vec<_> = entries.iter().map(|entry| &*entry.key.name).collect();
+    names.sort_unstable();
+    let expected = [TokenFamily::GlobalUser, TokenFamily::Zone];
+    assert_eq!(
+        names,
+        expected.map(|family| family.public_key(1).unwrap().name)
     );
+    for entry in &entries {
+        let body = entry.body();
+        let body = String::from_utf8_lossy(&body);
+        assert!(
+            body.contains("PUBLIC KEY") && !body.contains("PRIVATE"),
+            "{body}"
+        );
+    }
     store.shutdown().await;
 }

@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Namespace, Service};
-use torii_resource::tags::SERVICE;
 
 use super::deployment::DeploymentInput;
 use super::gateway::{GatewayPorts, select_gateway};
@@ -113,8 +112,10 @@ pub(crate) fn desired_state(
     ) else {
         return desired;
     };
-    let service_tag = tags.get(SERVICE).map(String::as_str).unwrap_or_default();
-    let claims = (mesh, service_tag, settings.ca_digest.as_str());
+    let pairs = tags.iter().map(|(tag, value)| format!("{tag}={value}"));
+    // Spaces separate the fields of the annotation.
+    let pairs = pairs.collect::<Vec<_>>().join(",").replace(' ', "%20");
+    let claims = (mesh, pairs.as_str(), settings.ca_digest.as_str());
     let (token, is_new) = TokenAnnotation::desired(claims, observed, now);
     let input = DeploymentInput {
         instance,

@@ -165,7 +165,10 @@ async fn apply_desired(
         apply_if_changed(client, instance, service, cached, &mut state.service).await?;
     }
     if let Some(claims) = &desired.token {
-        let token = (context.zone).dataplane_token(&claims.mesh, &claims.service, TOKEN_TTL);
+        // The zone replaces the zone tag with its own name.
+        let mut tags = instance.tags("");
+        tags.remove(torii_resource::tags::ZONE);
+        let token = (context.zone).gateway_token(&claims.mesh, &tags, TOKEN_TTL);
         let token = token.await.map_err(|error| {
             ReconcileError::Reported(InstanceError::TokenIssueFailed(error.to_string()))
         })?;

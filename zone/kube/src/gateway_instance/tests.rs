@@ -445,8 +445,8 @@ fn token_is_renewed_at_half_life_or_when_claims_change() {
     let first = desired_for(&default_instance(), &ObservedInstance::default());
     let token = first.token.as_ref().unwrap();
     assert_eq!(
-        (token.mesh.as_str(), token.service.as_str()),
-        ("default", "edge-gateway")
+        (token.mesh.as_str(), token.tags.as_str()),
+        ("default", "kuma.io/service=edge-gateway")
     );
     let observed = applied(&first, json!({}));
     let later = |days: i64, settings: &GatewaySettings, instance: &GatewayInstance| {
@@ -474,6 +474,9 @@ fn token_is_renewed_at_half_life_or_when_claims_change() {
     assert!(later(0, &moved, &default_instance()).token.is_some());
     let renamed = instance(json!({ "tags": { "kuma.io/service": "other" } }), json!({}));
     assert!(later(0, &settings(), &renamed).token.is_some());
+    let tags = json!({ "kuma.io/service": "edge-gateway", "team": "shop" });
+    let tagged = instance(json!({ "tags": tags }), json!({}));
+    assert!(later(0, &settings(), &tagged).token.is_some());
 }
 
 #[test]

@@ -27,8 +27,9 @@ pub(super) const TOKEN_ANNOTATION: &str = "torii.io/proxy-token";
 pub(crate) struct TokenAnnotation {
     /// Mesh of the gateway proxies.
     pub(crate) mesh: String,
-    /// `kuma.io/service` tag of the gateway proxies.
-    pub(crate) service: String,
+    /// Tags of the gateway proxies, as `KEY=VALUE` separated by commas. Earlier versions stored only
+    /// the service, so their tokens, which have no proxy type, are replaced.
+    pub(crate) tags: String,
     /// Digest of the zone's CA certificate, which is stored in the same Secret.
     pub(crate) ca_digest: String,
     /// Expiry time of the token.
@@ -44,7 +45,7 @@ impl TokenAnnotation {
     /// The current token is kept if its claims match, more than half of its lifetime remains, and
     /// its signing key is not being retired.
     pub(super) fn desired(
-        (mesh, service, ca_digest): (&str, &str, &str),
+        (mesh, tags, ca_digest): (&str, &str, &str),
         observed: &ObservedInstance,
         now: Timestamp,
     ) -> (Self, bool) {
@@ -55,9 +56,9 @@ impl TokenAnnotation {
         let reusable = current.filter(|current| {
             (
                 current.mesh.as_str(),
-                current.service.as_str(),
+                current.tags.as_str(),
                 current.ca_digest.as_str(),
-            ) == (mesh, service, ca_digest)
+            ) == (mesh, tags, ca_digest)
                 && now
                     .saturating_add(TOKEN_TTL / 2)
                     .is_ok_and(|renewal_horizon| renewal_horizon < current.expires_at)
@@ -69,7 +70,7 @@ impl TokenAnnotation {
                 let expires_at = now.saturating_add(TOKEN_TTL).unwrap_or(Timestamp::MAX);
                 let new = Self {
                     mesh: mesh.to_owned(),
-                    service: service.to_owned(),
+                    tags: tags.to_owned(),
                     ca_digest: ca_digest.to_owned(),
                     // Truncate to whole seconds, as in the annotation.
                     expires_at: Timestamp::from_second(expires_at.as_second())
@@ -85,7 +86,7 @@ impl TokenAnnotation {
         let mut fields = annotation.split(' ');
         Some(Self {
             mesh: fields.next()?.to_owned(),
-            service: fields.next()?.to_owned(),
+            tags: fields.next()?.to_owned(),
             ca_digest: fields.next()?.to_owned(),
             expires_at: fields.next()?.parse().ok()?,
             key: fields.next().and_then(ProxyKey::parse),
@@ -98,12 +99,12 @@ impl fmt::Display for TokenAnnotation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             mesh,
-            service,
+            tags,
             ca_digest,
             expires_at,
             key,
         } = self;
-        write!(f, "{mesh} {service} {ca_digest} {expires_at}")?;
+        write!(f, "{mesh} {tags} {ca_digest} {expires_at}")?;
         key.map_or(Ok(()), |key| write!(f, " {key}"))
     }
 }

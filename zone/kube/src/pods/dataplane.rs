@@ -66,6 +66,15 @@ impl SlimPod {
         arguments.any(|argument| argument.starts_with("--dataplane="))
     }
 
+    /// Returns the proxy type of the pod's token. It is never a builtin gateway, because permission
+    /// to create pods must not give access to the keys of a MeshGateway.
+    pub(super) fn token_role(&self) -> torii_auth::DataplaneRole {
+        match self.annotations().get(GATEWAY).map(String::as_str) {
+            Some("enabled" | "true") => torii_auth::DataplaneRole::DelegatedGateway,
+            _ => torii_auth::DataplaneRole::Sidecar,
+        }
+    }
+
     /// Returns the pod's mesh (kubernetes §2.2).
     pub(super) fn mesh<'a>(&'a self, namespace: Option<&'a Namespace>) -> &'a str {
         let meta = &self.metadata;

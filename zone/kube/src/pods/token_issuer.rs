@@ -164,7 +164,8 @@ impl PodTokenIssuer {
 
 async fn issue_token(context: &PodContext, pod: &SlimPod, mesh: &str) -> Result<(), String> {
     let name = format!("{}.{}", pod.name_any(), pod.namespace_name());
-    let token = context.zone.proxy_token(mesh, &name, TOKEN_TTL).await;
+    let role = pod.token_role();
+    let token = context.zone.proxy_token(mesh, &name, role, TOKEN_TTL).await;
     let secret = pod.token_secret(&token.map_err(|error| error.to_string())?, &context.ca);
     match cluster::apply(&context.client, &secret).await {
         // The namespace is being deleted, and the pod with it.

@@ -46,6 +46,8 @@ impl Fixture {
                 engine: admission.engine.clone(),
                 snapshots: admission.snapshots.clone(),
                 endpoint_health: zone.endpoint_health.clone(),
+                admin_streams: crate::proxies::admin_stream::AdminStreams::default(),
+                access: Arc::default(),
             },
             store: zone.store.clone(),
             inventory: ProxyInventory::new(

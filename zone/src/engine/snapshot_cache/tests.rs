@@ -115,6 +115,7 @@ fn new_stream_ignores_snapshot_rendered_after_eviction() {
 
 #[test]
 fn stream_ends_when_dataplane_no_longer_matches_token() {
+    let view = torii_store::View::default();
     let cache = SnapshotCache::default();
     let mut by_name = open(&cache, "a");
     let by_service = authenticated_proxy("a", &service_token("edge"));
@@ -131,7 +132,7 @@ fn stream_ends_when_dataplane_no_longer_matches_token() {
             modified: torii_resource::Stamp::default(),
         }
     };
-    cache.reauthorize(&id("a"), &dataplane("edge"));
+    cache.reauthorize(&id("a"), &dataplane("edge"), &view);
     for authorization in [
         &mut by_name.authorization,
         &mut by_service.authorization,
@@ -139,7 +140,7 @@ fn stream_ends_when_dataplane_no_longer_matches_token() {
     ] {
         assert!(ended(authorization).is_none());
     }
-    cache.reauthorize(&id("a"), &dataplane("payments"));
+    cache.reauthorize(&id("a"), &dataplane("payments"), &view);
     assert!(ended(&mut by_name.authorization).is_none());
     for authorization in [&mut by_service.authorization, &mut aux] {
         let message = ended(authorization).unwrap().to_string();

@@ -12,6 +12,7 @@ use torii_mesh::ProxyId;
 use super::{ProxyAdmission, auth_error_status, reauth_status};
 use crate::engine::snapshot_cache::StreamAuthorization;
 use crate::proxies::authn::AuthenticatedProxy;
+use crate::proxies::aux_stream::shutdown_status;
 use crate::proxies::instance_id::ProxyInstanceId;
 
 /// How long a proxy waits for another process to release its name. This is enough for the zone to
@@ -31,8 +32,9 @@ impl ProxyAdmission {
     ) -> Result<Pin<Box<dyn Future<Output = Status> + Send>>, Status> {
         // The Dataplane may have changed between authentication and the creation of
         // `authorization`.
-        if let Some(stored) = self.store.view().get(&proxy.id().key()) {
-            let result = proxy.reauthorize(&stored.spec, &stored.labels);
+        let view = self.store.view();
+        if let Some(stored) = view.get(&proxy.id().key()) {
+            let result = proxy.reauthorize(stored, &view);
             result.map_err(|reason| auth_error_status(proxy.id(), &reason))?;
         }
         let token_invalidated = wait_until_invalid(proxy.principal().clone(), self.keys.clone());
@@ -42,6 +44,15 @@ impl ProxyAdmission {
                 reason = authorization.ended() => Status::unauthenticated(reason.to_string()),
             }
         }))
+    }
+
+    /// Waits until the engine has seen the state that a proxy was authorized against. Until then, it
+    /// could send the proxy the keys of an earlier Dataplane with the same name.
+    pub(super) async fn wait_for_engine(&self) -> Result<(), Status> {
+        let revision = self.store.view().revision();
+        let mut progress = self.engine.progress();
+        let reached = progress.wait_for(|progress| progress.local_revision >= revision);
+        reached.await.map(drop).map_err(|_| shutdown_status())
     }
 
     /// Waits for another process to release the proxy's name. If it stays connected, it keeps the
@@ -67,4 +78,13 @@ impl ProxyAdmission {
         self.name_conflicts.record(id, reason);
         Status::already_exists(format!("{}: {reason}", id.key()))
     }
+}
+
+/// Explains that a token matches the submitted Dataplane, but not the one that it would replace.
+pub(super) fn name_taken_status(mismatch: &Status) -> Status {
+    let message = format!(
+        "the zone already has a Dataplane with this name that the token cannot replace. Choose another name, or stop its proxy and delete it ({})",
+        mismatch.message()
+    );
+    Status::new(mismatch.code(), message)
 }

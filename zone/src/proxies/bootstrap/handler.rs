@@ -301,8 +301,8 @@ impl Bootstrap {
         }
         let (spec, authorized) = if request.dataplane_resource.is_empty() {
             let stored = view.get(&id.key()).ok_or(BootstrapRejection::NotReady)?;
-            let authorized =
-                AuthenticatedProxy::authorize(token, &id, &stored.spec, &stored.labels);
+            let context = (&view, self.admission.allow_name_only_tokens);
+            let authorized = AuthenticatedProxy::authorize_stored(token, &id, stored, context);
             (stored.spec.clone(), authorized)
         } else {
             let resource = parse_resource(&request.dataplane_resource, &id)
@@ -318,6 +318,7 @@ impl Bootstrap {
             })?;
             let context = (
                 &*self.admission.api.mode,
+                &view,
                 self.admission.allow_name_only_tokens,
             );
             let authorized =

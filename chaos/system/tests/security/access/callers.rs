@@ -30,8 +30,10 @@ pub(crate) enum Caller {
     User,
     ExpiredUser,
     RevokedUser,
-    /// The admin of the zone. A zone has its own users.
+    /// The admin of the zone. A zone also has its own users.
     ZoneAdmin,
+    /// The admin of the global control plane, with a copy of its token for the zone.
+    AdminInZone,
     /// The zone with its own token.
     Zone,
     /// Another zone that claims to be this one.
@@ -123,6 +125,8 @@ impl Callers {
             .await
             .unwrap();
         tokens.push((Caller::Joining, Some(join_token.trim().to_owned())));
+        let connection = playground.client().unwrap().zone_connection(ZONE).await;
+        tokens.push((Caller::AdminInZone, Some(connection.unwrap().token)));
         tokens.push((Caller::Admin, Some(admin.clone())));
         let callers = Self(tokens);
         callers.revoke(playground).await;

@@ -48,12 +48,16 @@ pub(crate) const SERVICES: &[(&str, ServerPort)] = &[
     (ADS, ServerPort::Xds),
     (LRS, ServerPort::Xds),
     (HDS, ServerPort::Xds),
+    (PROXY_ADMIN, ServerPort::Xds),
 ];
 
 /// Services that Envoy defines.
 pub(crate) const ADS: &str = "envoy.service.discovery.v3.AggregatedDiscoveryService";
 pub(crate) const LRS: &str = "envoy.service.load_stats.v3.LoadReportingService";
 pub(crate) const HDS: &str = "envoy.service.health.v3.HealthDiscoveryService";
+
+/// The service on which agents offer the Envoy admin API.
+pub(crate) const PROXY_ADMIN: &str = "torii.status.v1.ProxyAdmin";
 
 /// Routes outside the REST API: the bootstrap, which authenticates proxies, and the public
 /// diagnostics routes.
@@ -458,6 +462,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         Method::POST,
         "/torii/zones/{name}/kuma",
         Action::AcceptZone,
+    ),
+    (
+        ServedBy::Global,
+        Method::GET,
+        "/torii/zones/{name}/connection",
+        Action::ReadStatus,
     ),
     (
         ServedBy::Zone,

@@ -28,10 +28,13 @@ pub(crate) fn expected_outcome(port: ServerPort, action: Action, caller: Caller)
     };
     match (port, caller) {
         (ServerPort::Diagnostics, _) => Outcome::Served,
-        (ServerPort::Global(_), Caller::Admin) | (ServerPort::Zone(_), Caller::ZoneAdmin) => {
+        (ServerPort::Global(_), Caller::Admin)
+        | (ServerPort::Zone(_), Caller::Admin | Caller::ZoneAdmin | Caller::AdminInZone) => {
             served_if(user_access(action).is_some())
         }
-        (ServerPort::Global(_), Caller::User) => served_if(user_access(action) == Some(true)),
+        (ServerPort::Global(_) | ServerPort::Zone(_), Caller::User) => {
+            served_if(user_access(action) == Some(true))
+        }
         (ServerPort::Global(_), Caller::Joining) => served_if(action == Action::Join),
         (ServerPort::Kds, Caller::Zone) | (ServerPort::Xds, Caller::Proxy) => Outcome::Served,
         (ServerPort::Kds, Caller::OtherZone | Caller::Ingress) => Outcome::Denied,

@@ -12,9 +12,13 @@ use torii_proto::envoy::service::health::v3::{
     HealthCheckRequest, HealthCheckRequestOrEndpointHealthResponse,
 };
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
+use torii_proto::torii::status::v1::AdminResponse;
+use torii_proto::torii::status::v1::admin_response::Content;
 
 use super::callers::{Caller, PROXY};
-use super::endpoints::{HDS, LRS, ROUTES, SERVICES, ServerPort, Transport, kind_routes};
+use super::endpoints::{
+    HDS, LRS, PROXY_ADMIN, ROUTES, SERVICES, ServerPort, Transport, kind_routes,
+};
 use super::expectations::{Outcome, expected_outcome};
 
 /// A request to one port.
@@ -183,6 +187,10 @@ pub(super) fn first_message(path: &str, name: &str) -> Vec<u8> {
             ..LoadStatsRequest::default()
         };
         return first.encode_to_vec();
+    }
+    if path.starts_with(&format!("/{PROXY_ADMIN}/")) {
+        let content = node.map(|node| Content::Node(node.encode_to_vec()));
+        return AdminResponse { content }.encode_to_vec();
     }
     if path.starts_with(&format!("/{HDS}/")) {
         let first = HealthCheckRequest {

@@ -7,7 +7,7 @@ use torii_local::Playground;
 
 use super::Ports;
 use super::callers::{PROXY, ZONE};
-use super::endpoints::{ADS, HDS, LRS, ServerPort, Transport};
+use super::endpoints::{ADS, HDS, LRS, PROXY_ADMIN, ServerPort, Transport};
 use super::requests::first_message;
 use torii_system_tests::raw_client::{Port, full_body, grpc_frame, unfinished_body};
 use torii_system_tests::support::{DEADLINE, without_envoy};
@@ -100,6 +100,11 @@ async fn long_lived_streams_close_when_token_is_revoked() {
             "/torii/watch",
             &zone_user_token,
         ),
+        (
+            ServerPort::Zone(Transport::Secure),
+            "/torii/watch",
+            &global_token,
+        ),
     ] {
         streams.push(open_stream(&ports.port(server_port), path, token, None).await);
     }
@@ -108,6 +113,7 @@ async fn long_lived_streams_close_when_token_is_revoked() {
         (ADS, "StreamAggregatedResources"),
         (LRS, "StreamLoadStats"),
         (HDS, "StreamHealthCheck"),
+        (PROXY_ADMIN, "StreamAdminRequests"),
     ] {
         let path = format!("/{service}/{method}");
         let first = first_message(&path, PROXY);

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
-use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{Gateway, Inbound};
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{
+    Gateway, Inbound, gateway::GatewayType,
+};
 
 use super::*;
 
@@ -154,4 +156,51 @@ fn name_mesh_type_and_workload_must_match_when_set() {
         matching.check("default", "web-1", &labels, &dataplane()),
         Ok(())
     );
+}
+
+#[test]
+fn typed_token_matches_only_its_proxy_type() {
+    let gateway = |r#type: GatewayType| Dataplane {
+        networking: Some(Networking {
+            gateway: Some(Gateway {
+                r#type: r#type.into(),
+                ..Gateway::default()
+            }),
+            ..Networking::default()
+        }),
+        ..Dataplane::default()
+    };
+    let proxies = [
+        dataplane(),
+        gateway(GatewayType::Delegated),
+        gateway(GatewayType::Builtin),
+    ];
+    for (issued_for, role) in DataplaneRole::ALL.into_iter().enumerate() {
+        let claims = DataplaneClaims {
+            proxy_type: role.to_string(),
+            ..DataplaneClaims::default()
+        };
+        for (index, proxy) in proxies.iter().enumerate() {
+            let result = claims.check("default", "a", &CompactMap::default(), proxy);
+            assert_eq!(result.is_ok(), index == issued_for, "{role} {proxy:?}");
+        }
+    }
+}
+
+#[test]
+fn token_must_list_every_tag_or_name_its_proxy() {
+    let mut claims = with_tag(SERVICE, &["web", "api"]);
+    let tag = "version".to_owned();
+    assert_eq!(
+        claims.check_least_privilege(&dataplane()),
+        Err(TokenError::UnlistedTag { tag })
+    );
+    claims.tags.extend(with_tag("version", &["1"]).tags);
+    assert_eq!(claims.check_least_privilege(&dataplane()), Ok(()));
+    for mut claims in [DataplaneClaims::default(), with_tag("version", &["1"])] {
+        let result = claims.check_least_privilege(&dataplane());
+        assert_eq!(result, Err(TokenError::NoSubject));
+        claims.name = "web-1".to_owned();
+        assert_eq!(claims.check_least_privilege(&dataplane()), Ok(()));
+    }
 }

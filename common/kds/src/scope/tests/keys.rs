@@ -70,6 +70,31 @@ fn zone_token_revocations_are_sent_to_all_variants() {
 }
 
 #[test]
+fn only_torii_zones_get_public_user_token_key_and_revocations() {
+    for (name, sent_as, data) in [
+        (
+            "user-token-signing-key-2",
+            "global-user-token-signing-public-key-2",
+            "public",
+        ),
+        (
+            "user-token-revocations",
+            "global-user-token-revocations",
+            "private",
+        ),
+    ] {
+        let secret = resource("GlobalSecret", "", name, &[]);
+        let entry = TORII.entry(&secret).unwrap();
+        let spec = body(&entry).spec.unwrap().value;
+        let sent = Secret::decode(spec.as_slice()).unwrap().data.unwrap();
+        assert_eq!((&*entry.key.name, &*sent), (sent_as, data.as_bytes()));
+        for scope in [KUMA, LEGACY_KUMA] {
+            assert_eq!(scope.entry(&secret), None, "{name}");
+        }
+    }
+}
+
+#[test]
 fn private_zone_token_key_is_never_sent() {
     let mut key = resource("GlobalSecret", "", "zone-token-signing-key-3", &[]);
     for scope in [TORII, KUMA, LEGACY_KUMA] {

@@ -1,0 +1,141 @@
+//! Answers the zone's requests for pages of the Envoy admin API, for `torii inspect proxy`.
+//!
+//! The zone names a page and never a path, so it cannot reach the endpoints that change Envoy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Request;
+use http_body_util::Either;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use prost::Message as _;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+
+use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
+use torii_client::root_cause;
+use torii_proto::envoy::config::core::v3::Node;
+use torii_proto::envoy::google::protobuf::value::Kind;
+use torii_proto::envoy::google::protobuf::{Struct, Value};
+use torii_proto::torii::status::v1::admin_response::Content;
+use torii_proto::torii::status::v1::proxy_admin_client::ProxyAdminClient;
+use torii_proto::torii::status::v1::{AdminPage, AdminRequest, AdminResponse};
+
+use super::StreamForwarder;
+use crate::{EnvoyAdmin, ProxyRequest};
+
+/// Delay before a stream that ended is opened again.
+const RECONNECT_DELAY: Duration = Duration::from_secs(3);
+
+/// Returns the node with which the proxy's Envoy identifies itself (control-plane-api §11.6),
+/// reduced to what names the proxy and its process.
+pub(super) fn node(proxy: &ProxyRequest) -> Node {
+    let field = |name: &str, kind| (name.to_owned(), Value { kind: Some(kind) });
+    let dynamic = proxy.dynamic_metadata.iter();
+    let dynamic = dynamic.map(|(name, value)| field(name, Kind::StringValue(value.clone())));
+    let fields = dynamic.collect();
+    let fields = [
+        field("dynamicMetadata", Kind::StructValue(Struct { fields })),
+        field(
+            "dataplane.proxyType",
+            Kind::StringValue(proxy.proxy_type.to_owned()),
+        ),
+    ];
+    Node {
+        id: format!("{}.{}", proxy.mesh, proxy.name),
+        metadata: Some(Struct {
+            fields: fields.into(),
+        }),
+        ..Node::default()
+    }
+}
+
+/// Keeps a stream to the zone open until the proxy shuts down.
+pub(super) async fn run(forwarder: Arc<StreamForwarder>, node: Node, admin: EnvoyAdmin) {
+    let serve = async {
+        loop {
+            // The xDS streams fail for the same reasons, and report them.
+            if let Err(status) = serve_stream(Arc::clone(&forwarder), &node, &admin).await {
+                tracing::debug!(%status, "admin stream to the zone failed");
+            }
+            tokio::time::sleep(RECONNECT_DELAY).await;
+        }
+    };
+    forwarder.shutdown.run_until_cancelled(serve).await;
+}
+
+async fn serve_stream(
+    forwarder: Arc<StreamForwarder>,
+    node: &Node,
+    admin: &EnvoyAdmin,
+) -> Result<(), Status> {
+    let zone = tower::service_fn(move |request: Request<tonic::body::Body>| {
+        let request = forwarder.readdress(request.map(Either::Right));
+        let response = request.map(|(client, request)| client.request(request));
+        async move {
+            let response = response.map_err(Status::unavailable)?.await;
+            response.map_err(|error| Status::unavailable(root_cause(&error)))
+        }
+    });
+    let (responses, queue) = mpsc::channel(1);
+    let respond = |content| {
+        responses.send(AdminResponse {
+            content: Some(content),
+        })
+    };
+    let closed = |_| Status::unavailable("the stream is closed");
+    respond(Content::Node(node.encode_to_vec()))
+        .await
+        .map_err(closed)?;
+    let mut client = ProxyAdminClient::new(zone);
+    let requests = client.stream_admin_requests(ReceiverStream::new(queue));
+    let mut requests = requests.await?.into_inner();
+    while let Some(request) = requests.message().await? {
+        let path = path(&request);
+        let content = match admin.get_at_most(&path, MAX_ADMIN_PAGE_BYTES).await {
+            Ok(page) => Content::Page(page),
+            Err(error) => Content::Error(format!("Envoy admin API: {error}")),
+        };
+        respond(content).await.map_err(closed)?;
+    }
+    Ok(())
+}
+
+/// Returns the path and query of the requested page.
+fn path(request: &AdminRequest) -> String {
+    let format = if request.json { "json" } else { "text" };
+    match request.page() {
+        AdminPage::Stats => {
+            let mut path = format!("/stats?format={format}");
+            if request.used_only {
+                path.push_str("&usedonly");
+            }
+            if !request.filter.is_empty() {
+                path.push_str("&filter=");
+                path.extend(utf8_percent_encode(&request.filter, NON_ALPHANUMERIC));
+            }
+            path
+        }
+        AdminPage::Clusters => format!("/clusters?format={format}"),
+        AdminPage::ConfigDump if request.include_eds => "/config_dump?include_eds".to_owned(),
+        AdminPage::ConfigDump => "/config_dump".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn filter_cannot_change_other_parts_of_url() {
+        let request = AdminRequest {
+            filter: "a&b=/../c#".to_owned(),
+            ..AdminRequest::default()
+        };
+        assert_eq!(
+            path(&request),
+            "/stats?format=text&filter=a%26b%3D%2F%2E%2E%2Fc%23"
+        );
+    }
+}

@@ -1,0 +1,92 @@
+//! Answers queries about access to the zone: how clients reach it, and who uses a signing key.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+use futures::future::BoxFuture;
+
+use torii_api::{SigningKeyUsage, SigningKeyUsers};
+use torii_api_types::tokens::ZoneConnection;
+use torii_auth::keys::KeySecretRole;
+use torii_auth::{TokenFamily, token};
+use torii_resource::ResourceKey;
+
+use crate::api::proxy_query::ProxyQueryHandler;
+use crate::config::ZoneConfig;
+
+/// The zone's own settings that these queries report.
+#[derive(Debug, Default)]
+pub(crate) struct ZoneAccess {
+    /// The addresses and CA of the REST API. The global control plane adds the token.
+    pub(super) connection: ZoneConnection,
+    /// File with the zone's token.
+    token_file: Option<PathBuf>,
+}
+
+impl ZoneAccess {
+    /// Collects the settings of a zone whose CA certificate is `ca_pem`.
+    pub(crate) fn new(config: &ZoneConfig, ca_pem: &str) -> Self {
+        Self {
+            connection: ZoneConnection {
+                addresses: api_urls(config.address, &config.san, config.api_port),
+                ca: ca_pem.to_owned(),
+                token: String::new(),
+            },
+            token_file: config.token_file.clone(),
+        }
+    }
+}
+
+/// Returns a URL for each name in the zone's certificate that a client can connect to.
+fn api_urls(address: IpAddr, sans: &[String], port: u16) -> Vec<String> {
+    let hosts = std::iter::once(address.to_string()).chain(sans.iter().cloned());
+    let urls = hosts.filter_map(|host| match host.parse::<IpAddr>() {
+        Ok(ip) => (!ip.is_unspecified()).then(|| format!("https://{}", SocketAddr::new(ip, port))),
+        Err(_) => (!host.starts_with('*')).then(|| format!("https://{host}:{port}")),
+    });
+    urls.collect()
+}
+
+impl ProxyQueryHandler {
+    /// Names the connected proxies, and the zone itself, if the key in `secret` signed their token.
+    pub(super) fn key_users(&self, secret: &ResourceKey) -> Vec<String> {
+        let Some((family, KeySecretRole::Signing(serial))) = TokenFamily::from_resource_key(secret)
+        else {
+            return Vec::new();
+        };
+        let token_file = self.access.token_file.as_ref();
+        let own_serial = token_file
+            .filter(|_| family == TokenFamily::Zone)
+            .and_then(|file| token::serial(&token::from_file(file).ok()?));
+        let zone = (own_serial == Some(serial)).then(|| format!("zone {}", self.zone));
+        let proxies = self
+            .snapshots
+            .find_authorized(|proxy| proxy.principal().is_signed_by(&family, serial));
+        let proxies = proxies.iter();
+        let proxies = proxies.map(|proxy| format!("{proxy} in zone {}", self.zone));
+        zone.into_iter().chain(proxies).collect()
+    }
+}
+
+impl SigningKeyUsers for ProxyQueryHandler {
+    fn find<'a>(&'a self, key: &'a ResourceKey) -> BoxFuture<'a, SigningKeyUsage> {
+        Box::pin(std::future::ready(SigningKeyUsage {
+            users: self.key_users(key),
+            unknown_zones: Vec::new(),
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_omit_wildcard_and_unspecified_hosts() {
+        let sans = ["*.example.com", "east.example.com", "fd00::1"].map(str::to_owned);
+        assert_eq!(
+            api_urls([0, 0, 0, 0].into(), &sans, 5682),
+            ["https://east.example.com:5682", "https://[fd00::1]:5682"]
+        );
+    }
+}

@@ -1,0 +1,163 @@
+//! Requests pages of the Envoy admin API from the agents of connected proxies.
+//!
+//! The admin API listens on a private socket, and proxies may be unreachable from the zone. Each
+//! agent therefore keeps a stream open, on which the zone sends one request at a time.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use prost::Message as _;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Status, Streaming};
+
+use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
+use torii_mesh::ProxyId;
+use torii_proto::envoy::config::core::v3::Node;
+use torii_proto::torii::status::v1::admin_response::Content;
+use torii_proto::torii::status::v1::proxy_admin_server::{ProxyAdmin, ProxyAdminServer};
+use torii_proto::torii::status::v1::{AdminRequest, AdminResponse};
+
+use crate::proxies::admission::ProxyAdmission;
+use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
+
+/// How long a caller waits for a page. Longer than the agent waits for Envoy, and shorter than the
+/// global control plane waits for the zone.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
+/// Maximum number of requests that wait for one proxy.
+const MAX_QUEUED_REQUESTS: usize = 4;
+/// Maximum size of the node, which has only the identity of the proxy and of its process.
+const MAX_NODE_BYTES: usize = 8 << 10;
+/// Bytes reserved for the message around a page.
+const ENVELOPE_BYTES: usize = 1 << 10;
+
+/// A page, or the reason why the proxy did not return it.
+type PageResult = Result<Vec<u8>, String>;
+type RequestQueue = mpsc::Sender<(AdminRequest, oneshot::Sender<PageResult>)>;
+
+/// The request queues of the agents' streams, oldest first. Clones share the same queues.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AdminStreams(Arc<Mutex<BTreeMap<ProxyId, Vec<RequestQueue>>>>);
+
+impl AdminStreams {
+    /// Fetches a page from a proxy's Envoy. Returns `None` if the proxy has no stream.
+    pub(crate) async fn fetch(&self, id: &ProxyId, request: AdminRequest) -> Option<PageResult> {
+        // An older stream may belong to a process that was replaced.
+        let queue = self.lock().get(id)?.last()?.clone();
+        let (reply, response) = oneshot::channel();
+        if queue.try_send((request, reply)).is_err() {
+            return Some(Err("too many requests are waiting for it".to_owned()));
+        }
+        let response = timeout(RESPONSE_TIMEOUT, response).await.ok();
+        let response = response.and_then(Result::ok);
+        Some(response.unwrap_or_else(|| Err("its agent did not respond".to_owned())))
+    }
+
+    /// Relays requests to one agent until it disconnects.
+    async fn serve(
+        self,
+        mut stream: AuxStream<AdminResponse>,
+        sender: AuxSender<AdminRequest>,
+    ) -> Result<(), Status> {
+        let (queue, mut requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
+        let _registration = Registration::new(self, stream.id().clone(), queue);
+        loop {
+            let (request, reply) = tokio::select! {
+                Some(pending) = requests.recv() => pending,
+                // The agent sends nothing unasked, so this is the end of the stream.
+                ended = stream.next() => return ended.map(drop),
+            };
+            if reply.is_closed() {
+                continue;
+            }
+            if sender.send(Ok(request)).await.is_err() {
+                return Ok(());
+            }
+            let response = timeout(RESPONSE_TIMEOUT, stream.next()).await;
+            let response = response.map_err(|_| Status::deadline_exceeded("no admin response"))?;
+            // The caller may have stopped waiting.
+            let _ = match response?.and_then(|response| response.content) {
+                Some(Content::Page(page)) => reply.send(Ok(page)),
+                Some(Content::Error(reason)) => reply.send(Err(reason)),
+                Some(Content::Node(_)) | None => return Ok(()),
+            };
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ProxyId, Vec<RequestQueue>>> {
+        // The map is consistent after every statement, so poisoning can be ignored.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Lists a stream's queue until it is dropped.
+struct Registration {
+    streams: AdminStreams,
+    id: ProxyId,
+    queue: RequestQueue,
+}
+
+impl Registration {
+    fn new(streams: AdminStreams, id: ProxyId, queue: RequestQueue) -> Self {
+        let mut all = streams.lock();
+        all.entry(id.clone()).or_default().push(queue.clone());
+        drop(all);
+        Self { streams, id, queue }
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let mut all = self.streams.lock();
+        if let Some(queues) = all.get_mut(&self.id) {
+            queues.retain(|queue| !queue.same_channel(&self.queue));
+            if queues.is_empty() {
+                all.remove(&self.id);
+            }
+        }
+    }
+}
+
+/// The gRPC service on which agents open their streams.
+#[derive(Clone, Debug)]
+pub(crate) struct AdminStreamService {
+    admission: ProxyAdmission,
+    streams: AdminStreams,
+}
+
+impl AdminStreamService {
+    /// Returns the service, which lists each authenticated stream in `streams`.
+    pub(crate) fn server(
+        admission: ProxyAdmission,
+        streams: AdminStreams,
+    ) -> ProxyAdminServer<Self> {
+        ProxyAdminServer::new(Self { admission, streams })
+            .max_decoding_message_size(MAX_ADMIN_PAGE_BYTES + ENVELOPE_BYTES)
+    }
+}
+
+#[tonic::async_trait]
+impl ProxyAdmin for AdminStreamService {
+    type StreamAdminRequestsStream = ReceiverStream<Result<AdminRequest, Status>>;
+
+    async fn stream_admin_requests(
+        &self,
+        request: Request<Streaming<AdminResponse>>,
+    ) -> Result<AuxResponse<AdminRequest>, Status> {
+        let node = |first: AdminResponse| {
+            let node = match first.content {
+                Some(Content::Node(node)) if node.len() <= MAX_NODE_BYTES => {
+                    Node::decode(&*node).ok()
+                }
+                _ => None,
+            };
+            node.ok_or_else(|| Status::invalid_argument("the first message must be the node"))
+        };
+        let streams = self.streams.clone();
+        let handler = |stream, sender| streams.serve(stream, sender);
+        self.admission
+            .serve_aux_stream("admin", request, node, handler)
+    }
+}
