@@ -17,8 +17,8 @@ use torii_explain::Observations;
 use torii_ir::{self as ir, Diagnostic, Diagnostics};
 use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_render::{
-    DataplaneFeatures, GroupRenderer, PerProxyInput, PerProxyRenderer, ProxyIdentity, Rendered,
-    XdsSnapshot, render_egress, render_ingress, render_sidecar,
+    DEFAULT_SYSTEM_CA, DataplaneFeatures, GroupRenderer, PerProxyInput, PerProxyRenderer,
+    ProxyIdentity, Rendered, XdsSnapshot, render_egress, render_ingress, render_sidecar,
 };
 use torii_resource::Document;
 use torii_translate::Translator;
@@ -100,13 +100,14 @@ pub fn translate(
         let id = &view.proxy.id;
         let features = DataplaneFeatures {
             log_pipe: Some(access_log_path("", &id.name, &id.mesh).into()),
+            system_ca: Some(DEFAULT_SYSTEM_CA.into()),
             ..DataplaneFeatures::default()
         };
         render_sidecar(&view, None, &features)
     } else if let Some(view) = index.ingress(proxy) {
         render_ingress(&view, Some(&ProxyIdentity::placeholder()))
     } else if let Some(view) = index.egress(proxy) {
-        render_egress(&view, &BTreeMap::new())
+        render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA))
     } else {
         return Err(OfflineError::DataplaneNotFound(proxy.clone()));
     };

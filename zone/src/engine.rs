@@ -431,6 +431,7 @@ impl Engine {
                         identity: identity(),
                         log_pipe: input.features.log_pipe,
                         extra_addresses: input.features.extra_listen_addresses,
+                        system_ca: input.features.system_ca,
                         proxy: view.proxy,
                     },
                     group_view: view.group,

@@ -28,10 +28,10 @@ const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         case: "listener_without_routes_serves_default_page",
-        path: "/listeners/+/filterChains/0/filters/0/typedConfig/internalAddressConfig/cidrRanges/0/addressPrefix",
-        torii: r#""10.0.0.0""#,
+        path: "/listeners/+/filterChains/0/filters/0/typedConfig/commonHttpProtocolOptions/maxHeadersCount",
+        torii: "500",
         kuma: "nothing",
-        reason: "clients with private addresses are internal, as in Kuma 2.13 (choices §1)",
+        reason: "over HTTP/2, each cookie is a header (docs/reference/defaults.md)",
     },
     Difference {
         case: "listener_without_routes_serves_default_page",

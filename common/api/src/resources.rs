@@ -3,6 +3,7 @@
 pub(crate) mod batch;
 pub(crate) mod cascade;
 pub(crate) mod decode;
+pub(crate) mod gateway_warnings;
 pub(crate) mod history;
 pub(crate) mod item;
 pub(crate) mod kri;

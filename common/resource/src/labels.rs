@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::compact_map::CompactMap;
 use crate::kind::{ComputedLabels, Descriptor, KindEntry, Mode, Scope};
-use crate::kinds::Dataplane;
+use crate::kinds::{Dataplane, ExternalService};
 use crate::meta::{ResourceKey, label};
 use crate::violation::Violations;
 use crate::{kind::Kind as _, name, tunnel, zone_scope};
@@ -31,7 +31,12 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 3] = [label::ZONES, label::TUNNEL_TARGET_ZONE, label::TUNNEL_PORT];
+const USER_LABELS: [&str; 4] = [
+    label::ZONES,
+    label::TUNNEL_TARGET_ZONE,
+    label::TUNNEL_PORT,
+    label::INSECURE_SKIP_VERIFY,
+];
 /// Torii labels that are set by zones, `torii-kube` and `torii get`.
 const SYSTEM_LABELS: [&str; 5] = [
     label::REGISTERED,
@@ -76,6 +81,14 @@ pub fn check(
     }
     for (label, reason) in tunnel::check(descriptor, user_labels, mode) {
         violations.add(label_path(label), reason);
+    }
+    if let Some(value) = user_labels.get(label::INSECURE_SKIP_VERIFY) {
+        let path = label_path(label::INSECURE_SKIP_VERIFY);
+        if descriptor.name != ExternalService::DESCRIPTOR.name {
+            violations.add(path, "applies only to an ExternalService: remove it");
+        } else if !matches!(value, "true" | "false") {
+            violations.add(path, "must be 'true' or 'false'");
+        }
     }
     let mut require = |label: &str, expected: &str, reason: &str| {
         if user_labels

@@ -12,6 +12,8 @@ pub mod defaults;
 pub mod digest;
 pub mod duration;
 pub mod format;
+pub mod gateway_warnings;
+pub mod hostname;
 pub mod http_match;
 pub mod http_path;
 pub mod kind;

@@ -215,6 +215,8 @@ pub mod label {
     /// Set by the zones on both ends of a tunnel: the key hash with which the ends authenticate
     /// each other.
     pub const TUNNEL_KEY: &str = "torii.io/tunnel-key";
+    /// On an ExternalService with TLS and no `caCert`: `true` accepts any server certificate.
+    pub const INSECURE_SKIP_VERIFY: &str = "torii.io/insecure-skip-verify";
     /// The namespace of a resource that originates on Kubernetes.
     pub const NAMESPACE: &str = "k8s.kuma.io/namespace";
 }

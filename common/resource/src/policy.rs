@@ -254,6 +254,11 @@ pub fn has_source<K: ConnectionPolicy>(policy: &Policy<K>, proxy: &[&Tags]) -> b
     best_match(K::sources(&policy.spec), proxy).is_some()
 }
 
+/// Returns whether any destination of a policy matches these tags.
+pub fn has_destination<K: ConnectionPolicy>(policy: &Policy<K>, tags: &Tags) -> bool {
+    first_match(K::destinations(&policy.spec), tags).is_some()
+}
+
 fn most_specific<'a, K: Kind>(
     ranked: impl Iterator<Item = (TagRank, &'a Policy<K>)>,
 ) -> Option<&'a Policy<K>> {

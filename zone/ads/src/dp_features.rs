@@ -48,6 +48,10 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
             .is_some_and(|metadata| has_feature(metadata, TRANSPARENT_PROXY_FEATURE)),
         open_undeclared_ports: metadata.is_some_and(disables_strict_ports),
         excluded_inbound_ports: metadata.map(parse_excluded_ports).unwrap_or_default(),
+        system_ca: metadata
+            .map(|metadata| text_field(metadata, &["systemCaPath"]))
+            .filter(|path| !path.is_empty())
+            .map(Arc::from),
     }
 }
 

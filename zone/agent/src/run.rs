@@ -312,8 +312,14 @@ fn system_ca_path() -> String {
         "/etc/ssl/ca-bundle.pem",
         "/etc/ssl/cert.pem",
     ];
-    let found = PATHS.into_iter().find(|path| Path::new(path).exists());
-    found.unwrap_or_default().to_owned()
+    // OpenSSL and most other TLS libraries read this variable too.
+    let found = match std::env::var("SSL_CERT_FILE") {
+        Ok(path) if !path.is_empty() => vec![path],
+        _ => PATHS.map(str::to_owned).into(),
+    };
+    let mut found = found.iter().map(Path::new);
+    let found = found.find(|path| std::fs::File::open(path).is_ok());
+    found.map(absolute_path).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -93,8 +93,10 @@ impl MatchedRoute<'_> {
         let original = headers.clone();
         let first = forward.backends.first().map(|backend| &backend.target);
         // The tags header is handled before the rule's mutations.
-        let tags =
-            Some(&self.table.tags_header).filter(|_| !first.is_some_and(ir::Target::is_external));
+        let fault = forward.traffic.fault.as_ref();
+        let fault = fault.map(ir::FaultInjection::applied_tag);
+        let tags = format!("{}{}", self.table.tags_header, fault.unwrap_or_default());
+        let tags = Some(&tags).filter(|_| !first.is_some_and(ir::Target::is_external));
         let mut request_edits = vec![EditTrace {
             kind: tags.map_or(EditKind::Remove, |_| EditKind::Set),
             name: TAGS.to_owned(),

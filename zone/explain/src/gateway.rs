@@ -115,6 +115,12 @@ fn evaluate_request<'a>(
     let Some(host) = found else {
         return not_found("no virtual host matches the hostname");
     };
+    explanation
+        .notes
+        .extend(host.allowed_clients.as_ref().map(|allowed| {
+            let policy = &allowed.source.resource;
+            format!("requests from proxies that are not among the sources of {policy} get 403")
+        }));
     match host.fallback {
         Some(Fallback::Misdirected) => {
             let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";

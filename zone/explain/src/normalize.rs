@@ -117,6 +117,22 @@ fn upgrade_protocol(request: &GatewayRequest) -> Option<&str> {
         .filter(|kind| !kind.eq_ignore_ascii_case("h2c") && !kind.starts_with("TLS/"))
 }
 
+/// Headers that change how Envoy handles a request, which it removes unless the client is internal.
+const CONTROL_HEADERS: [&str; 12] = [
+    "x-envoy-force-trace",
+    "x-envoy-hedge-on-per-try-timeout",
+    "x-envoy-internal",
+    "x-envoy-max-retries",
+    "x-envoy-retriable-header-names",
+    "x-envoy-retriable-status-codes",
+    "x-envoy-retry-grpc-on",
+    "x-envoy-retry-on",
+    "x-envoy-upstream-rq-per-try-timeout-ms",
+    "x-envoy-upstream-rq-timeout-alt-response",
+    "x-envoy-upstream-rq-timeout-ms",
+    "x-envoy-upstream-stream-duration-ms",
+];
+
 /// Returns whether a header is kept for route matching.
 fn is_forwarded(name: &str, value: &str, is_upgrade: bool) -> bool {
     let name_is = |other: &str| name.eq_ignore_ascii_case(other);
@@ -126,5 +142,6 @@ fn is_forwarded(name: &str, value: &str, is_upgrade: bool) -> bool {
     if name_is("te") {
         return value.trim().eq_ignore_ascii_case("trailers");
     }
-    !HOP_BY_HOP_HEADERS.into_iter().any(name_is)
+    let mut removed = HOP_BY_HOP_HEADERS.into_iter().chain(CONTROL_HEADERS);
+    !removed.any(name_is)
 }

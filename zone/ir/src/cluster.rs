@@ -38,6 +38,20 @@ pub struct Cluster {
     pub balancer: Option<Balancer>,
 }
 
+impl Cluster {
+    /// Returns the endpoints that are verified against the trust store of the proxy's host.
+    pub fn system_verified_endpoints(&self) -> impl Iterator<Item = &Endpoint> {
+        let endpoints = match &self.upstream {
+            Upstream::External { endpoints, .. } => &endpoints[..],
+            Upstream::Mesh { .. } => &[],
+        };
+        endpoints.iter().filter_map(|external| {
+            let validation = external.tls.as_ref()?.validation.as_ref()?;
+            validation.ca.is_none().then_some(&external.endpoint)
+        })
+    }
+}
+
 /// The protocol of upstream connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -121,8 +135,8 @@ pub struct OriginateTls {
 #[serde(rename_all = "camelCase")]
 pub struct ServerValidation {
     /// The trusted CA certificates in PEM format. Other blocks, such as a private key, may be among
-    /// them.
-    pub ca: SecretString,
+    /// them. `None` selects the trust store of the proxy's host.
+    pub ca: Option<SecretString>,
     /// The DNS name or IP address that the certificate must have. If `None`, any is accepted.
     pub subject_name: Option<String>,
 }

@@ -52,7 +52,8 @@ pub struct OutlierDetection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Detection {
-    /// This many consecutive connection failures or request timeouts. Responses never count.
+    /// This many consecutive connection failures or request timeouts. Of the responses, only a
+    /// sidecar's report that it could not connect to its application counts.
     ConnectionFailures(u32),
     /// The findings of any of these detectors.
     Detectors(Detectors),

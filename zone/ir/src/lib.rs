@@ -25,6 +25,7 @@ mod listener;
 pub mod name;
 mod outbound;
 mod patch;
+mod permission;
 mod route;
 mod secret;
 mod source;
@@ -51,6 +52,7 @@ pub use outbound::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, Strin
 pub use patch::{
     FilterOperation, Patch, PatchTarget, Patches, ResourceOperation, ResourceSelector,
 };
+pub use permission::{AllowedClients, ClientMatch};
 pub use route::{
     Action, Backend, Fallback, Forward, HostRewrite, Mirror, PathRewrite, Redirect, RedirectPort,
     RedirectStatus, Route, RouteId, RouteTable, Rule, Target, VirtualHost, shadowed_routes,

@@ -10,7 +10,9 @@ use torii_resource::Stamp;
 use torii_resource::http_match::{self, HttpMatch, MatchRank};
 
 use crate::name::UNRESOLVED_CLUSTER;
-use crate::{HeaderEdits, Percentage, ResourceRef, Retry, Source, TrafficPolicy, is_default};
+use crate::{
+    AllowedClients, HeaderEdits, Percentage, ResourceRef, Retry, Source, TrafficPolicy, is_default,
+};
 
 /// The virtual hosts of an HTTP filter chain.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -34,6 +36,9 @@ pub struct VirtualHost {
     /// Whether requests must arrive over TLS.
     #[serde(skip_serializing_if = "is_default")]
     pub require_tls: bool,
+    /// `None` if any client that can connect may send requests.
+    #[serde(skip_serializing_if = "is_default")]
+    pub allowed_clients: Option<AllowedClients>,
     /// Edits of every response, which those of a route override.
     #[serde(skip_serializing_if = "is_default")]
     pub response: HeaderEdits,

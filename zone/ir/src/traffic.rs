@@ -118,6 +118,14 @@ pub struct FaultInjection {
     pub bandwidth_kbps: Option<Fault<u32>>,
 }
 
+impl FaultInjection {
+    /// Returns the entry that a gateway appends to the [`TAGS`](crate::header::TAGS) header when it
+    /// has applied this policy. A sidecar skips the policy for such a request.
+    pub fn applied_tag(&self) -> String {
+        format!("&torii.io/fault-injection={}&", self.source.resource.name)
+    }
+}
+
 /// A fault and the share of requests that it affects.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Fault<T> {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_ir::{self as ir, ExternalEndpoint, Protocol, Upstream};
+use torii_ir::{self as ir, Detection, DiagnosticLocation, Diagnostics, ExternalEndpoint, Protocol, Upstream};
 use torii_proto::envoy::config::cluster::v3::{Cluster, UpstreamConnectionOptions};
 use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig, LbPolicy,
@@ -22,7 +22,7 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use crate::policy::{circuit_breaker, health_check, load_balancer};
 use crate::resource::XdsResource;
 use crate::tls::context;
-use crate::{endpoint, http, stats, wire};
+use crate::{endpoint, http, stats, unsent, wire};
 
 /// Buffer limit of a downstream or upstream connection, in bytes.
 pub(crate) const BUFFER_LIMIT: u32 = 32_768;
@@ -37,11 +37,16 @@ const MAX_CONCURRENT_STREAMS: u32 = 100;
 /// connection window covers all streams so that slow clients cannot block the others.
 const CONNECTION_WINDOW: u32 = MAX_CONCURRENT_STREAMS * STREAM_WINDOW;
 
+/// Time after which an mTLS connection to another proxy gets no new requests. A zone ingress selects
+/// an instance per connection, so a connection that lasted would send all requests to one instance.
+const MAX_MESH_CONNECTION_MILLIS: u32 = 30_000;
+
 /// Field number of `Cluster.load_assignment`.
 const LOAD_ASSIGNMENT: u32 = 33;
 
 /// Renders a cluster. One in the mesh gets its endpoints over EDS, under the same name.
-pub(crate) fn render(name: &str, cluster: &ir::Cluster) -> XdsResource {
+/// `system_ca` is the path of the trust store on the proxy's host.
+pub(crate) fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource {
     let mut message = base_cluster(name, cluster);
     match &cluster.upstream {
         Upstream::Mesh { tls, .. } => {
@@ -54,7 +59,7 @@ pub(crate) fn render(name: &str, cluster: &ir::Cluster) -> XdsResource {
             with_mesh_tls(message, tls.as_ref())
         }
         Upstream::External { endpoints, ipv6 } => {
-            let body = encode_external(message, &cluster.service, endpoints, *ipv6);
+            let body = encode_external(message, &cluster.service, endpoints, *ipv6, system_ca);
             XdsResource::from_body(name, body)
         }
     }
@@ -83,12 +88,33 @@ fn with_mesh_tls(mut cluster: Cluster, tls: Option<&ir::MeshTls>) -> XdsResource
     XdsResource::new(&cluster.name, &cluster).with_secrets(secrets.unwrap_or_default())
 }
 
+/// Like [`render`], for a proxy that may have no trust store. Reports an error and returns `None` if
+/// the cluster needs one.
+pub(crate) fn render_for_proxy(
+    name: &str,
+    cluster: &ir::Cluster,
+    system_ca: Option<&str>,
+    report: &mut Diagnostics,
+) -> Option<XdsResource> {
+    if let (None, Some(endpoint)) = (system_ca, cluster.system_verified_endpoints().next()) {
+        let location = DiagnosticLocation {
+            xds_name: name,
+            resource: &endpoint.source.resource.key(),
+        };
+        let reason = "requests fail because the proxy has no system trust store to verify the server: set caCert, or install ca-certificates on the proxy's host and restart the proxy";
+        report.error(location, "networking.tls.caCert", reason);
+        return None;
+    }
+    Some(render(name, cluster, system_ca.unwrap_or_default()))
+}
+
 /// Encodes a cluster with inline endpoints, each with its own TLS settings.
 fn encode_external(
     mut cluster: Cluster,
     service: &str,
     endpoints: &[ExternalEndpoint],
     ipv6: bool,
+    system_ca: &str,
 ) -> Bytes {
     let mut addresses: Vec<_> = endpoints
         .iter()
@@ -121,7 +147,7 @@ fn encode_external(
     );
     for ExternalEndpoint { endpoint, tls } in endpoints {
         if let Some(tls) = tls {
-            let socket = context::upstream_external(tls);
+            let socket = context::upstream_external(tls, system_ca);
             let metadata = endpoint::encode_metadata(endpoint);
             let socket_match = context::socket_match(&endpoint.host, &metadata, &socket);
             wire::append(&mut body, context::SOCKET_MATCHES_FIELD, &socket_match);
@@ -141,7 +167,16 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
         alt_stat_name: stats_name.unwrap_or_default(),
         ..Cluster::default()
     };
-    if let Some(options) = protocol_options(cluster.protocol, &cluster.timeouts) {
+    circuit_breaker::apply(&cluster.circuit_breaker, &mut message);
+    if let Some(mut options) = protocol_options(cluster) {
+        // A policy's own detectors keep their meaning.
+        if let (Upstream::Mesh { .. }, Detection::ConnectionFailures(count)) = (
+            &cluster.upstream,
+            cluster.circuit_breaker.outlier_detection.detection,
+        ) {
+            options.outlier_detection = Some(unsent::outlier_errors());
+            circuit_breaker::eject_on_errors(count, &mut message);
+        }
         // This map must have only one key. With more, `wire` would have to encode it to keep the
         // order deterministic.
         message.typed_extension_protocol_options.insert(
@@ -149,7 +184,6 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
             wire::any(&options),
         );
     }
-    circuit_breaker::apply(&cluster.circuit_breaker, &mut message);
     if let Some(check) = &cluster.health_check {
         health_check::apply(check, cluster.protocol, &mut message);
     }
@@ -176,8 +210,12 @@ pub(crate) fn tcp_keepalive() -> UpstreamConnectionOptions {
 
 /// Returns the upstream HTTP options, or `None` if the protocol is not HTTP-based
 /// (gateway-xds §4.5).
-fn protocol_options(protocol: Protocol, timeouts: &ir::Timeouts) -> Option<HttpProtocolOptions> {
-    let config = match protocol {
+fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
+    let timeouts = &cluster.timeouts;
+    // Cross-zone traffic requires mTLS. The endpoints are not considered, because a change to the
+    // cluster closes its connections.
+    let may_cross_zones = matches!(cluster.upstream, Upstream::Mesh { tls: Some(_), .. });
+    let config = match cluster.protocol {
         Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
         Protocol::Http2 => ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions {
             max_concurrent_streams: wire::uint32(MAX_CONCURRENT_STREAMS),
@@ -190,6 +228,8 @@ fn protocol_options(protocol: Protocol, timeouts: &ir::Timeouts) -> Option<HttpP
     Some(HttpProtocolOptions {
         common_http_protocol_options: Some(Common {
             max_stream_duration: timeouts.max_stream.value.nonzero().map(wire::duration),
+            max_connection_duration: wire::millis(MAX_MESH_CONNECTION_MILLIS)
+                .filter(|_| may_cross_zones),
             ..http::upstream_options(Some(wire::duration(timeouts.idle.value)))
         }),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(

@@ -4,6 +4,9 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+/// The trust store of Debian and of Torii's images, which is assumed when there is no agent to ask.
+pub const DEFAULT_SYSTEM_CA: &str = "/etc/ssl/certs/ca-certificates.crt";
+
 /// The settings that a data plane agent reports and that affect its Envoy's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataplaneFeatures {
@@ -21,6 +24,8 @@ pub struct DataplaneFeatures {
     pub open_undeclared_ports: bool,
     /// Inbound ports that the host's rules did not redirect when the agent started.
     pub excluded_inbound_ports: Arc<[RangeInclusive<u16>]>,
+    /// Path of the file with the CA certificates that the host trusts.
+    pub system_ca: Option<Arc<str>>,
 }
 
 /// How the DNS proxy of a data plane agent gets the mesh hostnames (names §1).

@@ -20,6 +20,7 @@ use imbl::ordmap::DiffItem;
 
 use torii_ir as ir;
 
+use crate::dp_features::DEFAULT_SYSTEM_CA;
 use crate::policy::tracing;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::secret;
@@ -40,7 +41,8 @@ pub struct GatewayRenderer {
 }
 
 impl GatewayRenderer {
-    /// Returns the gateway's route configurations, clusters, endpoints and secrets.
+    /// Returns the gateway's route configurations, clusters, endpoints and secrets. Clusters that
+    /// need a trust store get [`DEFAULT_SYSTEM_CA`].
     pub fn render(&mut self, gateway: &ir::Gateway) -> XdsSnapshot {
         let Self {
             last,
@@ -59,7 +61,7 @@ impl GatewayRenderer {
             snapshot,
             TypeUrl::Cluster,
             (&last.clusters, &gateway.clusters),
-            cluster::render,
+            |name, node| cluster::render(name, node, DEFAULT_SYSTEM_CA),
         );
         update(
             snapshot,

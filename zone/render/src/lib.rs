@@ -30,6 +30,7 @@ mod resource;
 mod scoped_routes;
 mod stats;
 pub mod tls;
+mod unsent;
 mod wire;
 
 #[cfg(test)]
@@ -37,7 +38,7 @@ mod envoy_validate;
 #[cfg(test)]
 mod testing;
 
-pub use dp_features::{DataplaneFeatures, DnsMode};
+pub use dp_features::{DEFAULT_SYSTEM_CA, DataplaneFeatures, DnsMode};
 pub use ecds::{EcdsRouteTables, split_sidecar_listeners};
 pub use fallback::without_logs;
 pub use gateway::{GatewayRenderer, render_listeners};

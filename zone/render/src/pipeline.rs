@@ -5,6 +5,7 @@ mod per_proxy;
 
 use std::sync::Arc;
 
+use torii_ir as ir;
 use torii_mesh::{GatewayGroupView, GatewayView};
 use torii_translate::{Translation, Translator};
 
@@ -23,6 +24,8 @@ pub struct SharedResources {
     snapshot: XdsSnapshot,
     /// The ECDS filters for the gateway's rate limits.
     rate_limits: Arc<RateLimitFilters>,
+    /// The clusters that depend on the trust store of each proxy's host.
+    system_verified_clusters: Vec<(Arc<str>, Arc<ir::Cluster>)>,
 }
 
 /// Incrementally translates and renders the shared resources of one gateway group. Unchanged
@@ -57,7 +60,12 @@ impl GroupRenderer {
             }
             _ => Arc::new(RateLimitFilters::new(limits)),
         };
+        let clusters = translation.gateway.clusters.iter();
         let shared = SharedResources {
+            system_verified_clusters: clusters
+                .filter(|(_, cluster)| cluster.system_verified_endpoints().next().is_some())
+                .map(|(name, cluster)| (name.clone(), cluster.clone()))
+                .collect(),
             view: view.clone(),
             snapshot: self.renderer.render(&translation.gateway),
             translation,

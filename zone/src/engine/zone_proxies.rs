@@ -36,7 +36,9 @@ impl Engine {
                 .identity(store_view, &ProxyId::egresses_in(mesh))?;
             Some((mesh.clone(), to_proxy_identity(&issued)))
         });
-        Some(render_egress(&view, &identities.collect()))
+        let input = self.snapshots.take_render_input(id).unwrap_or_default();
+        let system_ca = input.features.system_ca.as_deref();
+        Some(render_egress(&view, &identities.collect(), system_ca))
     }
 
     /// Returns the connected proxies to render for these due certificates. Certificates of

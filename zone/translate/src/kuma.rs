@@ -6,9 +6,9 @@
 pub(crate) mod backend;
 pub(crate) mod certificate;
 mod filter;
-pub(crate) mod hostname;
 pub(crate) mod ineffective;
 pub(crate) mod listener;
+pub(crate) mod permission;
 pub(crate) mod policies;
 pub(crate) mod redirect;
 pub(crate) mod route;

@@ -11,6 +11,7 @@ use torii_resource::violation::MAX_LISTED;
 use torii_resource::{Access, ParsedResource, Resource, Revision};
 
 use crate::authn::request::AuthenticatedRequest;
+use crate::resources::gateway_warnings;
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::precondition::{Precondition, idempotency_key};
 use crate::resources::read::with_revision;
@@ -72,6 +73,9 @@ pub(crate) async fn execute(
     }
     let result = if is_dry_run || !batch.violations.is_empty() {
         let results = write::dry_run(&request.api, &request.principal, &batch.intents).await;
+        if results.is_ok() {
+            batch.add_gateway_warnings(request).await;
+        }
         results.map(|results| dry_run_response(request, &batch, results))
     } else {
         let idempotency_key = idempotency_key(request)?;
@@ -90,6 +94,7 @@ pub(crate) async fn execute(
                 // would miscount the omitted ones.
                 truncate_list(&mut unassigned, |omitted| format!("and {omitted} more"));
                 batch.warnings.extend(unassigned);
+                batch.add_gateway_warnings(request).await;
                 let keys = batch.intents.iter().map(WriteIntent::key);
                 let replica_warning = request.wait_for_replica(keys.zip(&written)).await;
                 batch.warnings.extend(replica_warning);
@@ -243,6 +248,13 @@ impl ParsedBatch {
         }
     }
 
+    async fn add_gateway_warnings(&mut self, request: &AuthenticatedRequest) {
+        let view = request.api.store.view();
+        let mut warnings = gateway_warnings::for_intents(view, &self.intents).await;
+        truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+        self.warnings.extend(warnings);
+    }
+
     /// Returns each intent with its document index.
     fn indexed(&self) -> impl Iterator<Item = (usize, &WriteIntent)> {
         self.indexes.iter().copied().zip(&self.intents)
@@ -301,7 +313,7 @@ fn truncate_list<T>(list: &mut Vec<T>, summary: impl FnOnce(usize) -> T) {
     }
 }
 
-fn put_intent(resource: ParsedResource) -> WriteIntent {
+pub(crate) fn put_intent(resource: ParsedResource) -> WriteIntent {
     WriteIntent {
         op: WriteOp::Put(Box::new(resource)),
         precondition: Precondition::None,

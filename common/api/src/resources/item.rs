@@ -3,6 +3,7 @@
 use axum::response::Response;
 use http::{StatusCode, header};
 use torii_api_types::resources::WriteResponse;
+use torii_resource::violation::MAX_LISTED;
 use torii_resource::{Descriptor, ResourceKey};
 use torii_store::Outcome;
 
@@ -10,6 +11,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::resources::precondition::{Precondition, etag, idempotency_key};
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, CommittedWrite, MetadataUpdates, WriteRequest};
+use crate::resources::{batch, gateway_warnings};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::tokens::key_usage;
 use crate::{
@@ -38,6 +40,7 @@ pub(crate) async fn put(
     ));
     warnings.extend(key_usage::replacement_warning(&request.api, &document.resource).await);
     let key = document.resource.key.clone();
+    let intents = [batch::put_intent(document.resource.clone())];
     let write_request = WriteRequest {
         resource: document.resource,
         precondition,
@@ -45,6 +48,8 @@ pub(crate) async fn put(
         metadata: MetadataUpdates::new(),
     };
     let written = write::write(&request.api, &request.principal, write_request).await?;
+    let related = gateway_warnings::for_intents(request.api.store.view(), &intents).await;
+    warnings.extend(related.into_iter().take(MAX_LISTED));
     warnings.extend(
         request
             .wait_for_replica([(&key, &written)].into_iter())

@@ -258,3 +258,33 @@ async fn first_probe_on_stored_dataplane_warns_about_restart() {
         assert_eq!(warns(response), probe);
     }
 }
+
+#[tokio::test]
+async fn every_write_path_warns_about_effect_on_stored_gateway() {
+    let fixture = Fixture::global().await;
+    assert_eq!(apply(&fixture, VALID_BATCH).await.status, 200);
+    let log = json!({
+        "type": "TrafficLog", "mesh": "demo", "name": "log",
+        "sources": [{"match": {"kuma.io/service": "edge"}}],
+        "destinations": [{"match": {"kuma.io/service": "app"}}],
+    })
+    .to_string();
+    for path in [
+        "/torii/resources?dryRun=true",
+        PATH,
+        "/meshes/demo/traffic-logs/log",
+    ] {
+        let response = fixture.put(path, &log).await.json();
+        let warning = response["warnings"][0].as_str().unwrap_or_default();
+        let expected = "TrafficLog demo/log: destinations: has no effect on MeshGateway demo/edge";
+        assert!(warning.starts_with(expected), "{path}: {response}");
+    }
+    let unrelated = log.replace("\"log\"", "\"all\"").replace("app", "*");
+    let response = fixture.put(PATH, &unrelated).await;
+    assert_eq!(response.status, 200);
+    assert!(
+        !response.text().contains("no effect"),
+        "{}",
+        response.text()
+    );
+}

@@ -30,7 +30,7 @@ impl Kind for TrafficLog {
     }
 }
 
-connection_policy!(TrafficLog applies_to Gateway, Client);
+connection_policy!(TrafficLog applies_to Listener, Gateway, Client);
 
 #[cfg(test)]
 mod tests {

@@ -1,10 +1,11 @@
-//! TrafficPermission: which services may connect to which. It applies to gateways as clients, and
-//! grants them access to external services.
+//! TrafficPermission: which services may connect to which. It applies to gateways as clients,
+//! grants them access to external services, and can restrict their cross-mesh listeners.
 
 use torii_proto::kuma::mesh::v1alpha1::TrafficPermission as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
-use crate::policy::connection_policy;
+use crate::policy::{self, Policy, connection_policy};
+use crate::tags::{MESH, Tags};
 use crate::validation::check_connection_any_tags;
 use crate::violation::Violations;
 
@@ -31,6 +32,28 @@ impl Kind for TrafficPermission {
 }
 
 connection_policy!(TrafficPermission applies_to Sidecar, External);
+
+impl TrafficPermission {
+    /// Returns whether a permission restricts the cross-mesh listeners that its destinations match.
+    ///
+    /// In Kuma, none does (mesh-traffic §5.2). A permission therefore opts in by naming a mesh in a
+    /// source, and existing ones keep their meaning.
+    pub fn restricts_cross_mesh(spec: &Spec) -> bool {
+        let mut sources = spec.sources.iter();
+        sources.any(|source| source.r#match.contains_key(MESH))
+    }
+
+    /// Selects the permission of a cross-mesh listener with these merged tags. Without one, the
+    /// listener accepts the proxies of all meshes.
+    pub fn for_cross_mesh_listener<'a>(
+        permissions: impl IntoIterator<Item = &'a Policy<Self>>,
+        listener: &Tags,
+    ) -> Option<&'a Policy<Self>> {
+        let permissions = permissions.into_iter();
+        let restricting = permissions.filter(|policy| Self::restricts_cross_mesh(&policy.spec));
+        policy::for_inbound(restricting, listener)
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::meta::label;
 use torii_resource::tags::SERVICE;
 use torii_resource::{CompactMap, Resource, ResourceKey, Stamp, kinds};
 
@@ -27,6 +28,8 @@ pub struct IndexedExternalService {
     pub(crate) has_host_dns_entry: bool,
     /// TLS origination settings, or `None` if TLS is disabled.
     pub tls: Option<Tls>,
+    /// Whether any server certificate is accepted if the TLS settings have no CA.
+    pub insecure_skip_verify: bool,
     /// Secrets that the TLS settings reference.
     pub secrets: BTreeSet<Arc<str>>,
     /// The last version with valid inline certificates. Set only while those of this version are
@@ -55,6 +58,7 @@ impl IndexedExternalService {
             secrets: sources.flatten().filter_map(secret_name).collect(),
             tags: (&spec.tags).into(),
             tls,
+            insecure_skip_verify: resource.label(label::INSECURE_SKIP_VERIFY) == Some("true"),
             last_known_good: None,
         })
     }

@@ -42,7 +42,7 @@ pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteActio
                 HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true })
             }
         }),
-        cluster_specifier: Some(cluster_specifier(&forward.backends)),
+        cluster_specifier: Some(cluster_specifier(forward)),
         request_mirror_policies: mirrors
             .map(|mirror| mirror_policy(mirror, &forward.backends, context.tags))
             .collect(),
@@ -67,19 +67,45 @@ fn mirror_policy(mirror: &Mirror, backends: &[Backend], tags: &str) -> RequestMi
 }
 
 /// Returns a single cluster if there is only one, and weighted clusters otherwise.
-fn cluster_specifier(backends: &[Backend]) -> ClusterSpecifier {
-    if let [only] = backends {
+fn cluster_specifier(forward: &Forward) -> ClusterSpecifier {
+    let backends = &forward.backends;
+    if let [only] = &backends[..] {
         return ClusterSpecifier::Cluster(only.target.cluster().to_owned());
     }
-    let clusters = backends.iter().map(|backend| ClusterWeight {
-        name: backend.target.cluster().to_owned(),
-        weight: wire::uint32(backend.weight),
-        ..ClusterWeight::default()
-    });
+    let mut weights: Vec<u32> = backends.iter().map(|backend| backend.weight).collect();
+    let mut mirrors = forward.mirrors.iter();
+    if mirrors.any(|mirror| mirror.percentage.get() < 100.0) {
+        decorrelate(&mut weights);
+    }
+    let clusters = backends
+        .iter()
+        .zip(weights)
+        .map(|(backend, weight)| ClusterWeight {
+            name: backend.target.cluster().to_owned(),
+            weight: wire::uint32(weight),
+            ..ClusterWeight::default()
+        });
     ClusterSpecifier::WeightedClusters(WeightedCluster {
         clusters: clusters.collect(),
         ..WeightedCluster::default()
     })
+}
+
+/// Makes the choice of a backend independent of the choice to mirror the request.
+///
+/// Envoy makes both with one random number: modulo the sum of the weights, and modulo a power of
+/// ten. The two remainders are independent if the sum is not divisible by 2 or 5. This changes no
+/// backend's share by more than 0.0003 percentage points.
+fn decorrelate(weights: &mut [u32]) {
+    const MIN_SUM: u64 = 1_000_000;
+    let sum = |weights: &[u32]| weights.iter().copied().map(u64::from).sum::<u64>();
+    while sum(weights) > 0 && (sum(weights).is_multiple_of(2) || sum(weights).is_multiple_of(5)) {
+        if sum(weights) < MIN_SUM {
+            weights.iter_mut().for_each(|weight| *weight *= 10);
+        } else if let Some(largest) = weights.iter_mut().max() {
+            *largest -= 1;
+        }
+    }
 }
 
 /// Sets the path rewrite of `action`. An empty prefix replacement means no rewrite.

@@ -5,12 +5,10 @@
 //! deprecates. The Kuma spec explains each of them. Torii's own values are explained in
 //! `docs/reference/defaults.md`.
 
-use std::net::IpAddr;
-
 use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::config::core::v3::{
-    CidrRange, Http2ProtocolOptions, HttpProtocolOptions, TypedExtensionConfig,
+    Http2ProtocolOptions, HttpProtocolOptions, TypedExtensionConfig,
 };
 use torii_proto::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
 use torii_proto::envoy::config::listener::v3::Filter;
@@ -20,7 +18,7 @@ use torii_proto::envoy::extensions::filters::http::compressor::v3::compressor::R
 use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
-    InternalAddressConfig, PathWithEscapedSlashesAction, RouteSpecifier, UpgradeConfig,
+    PathWithEscapedSlashesAction, RouteSpecifier, UpgradeConfig,
 };
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
@@ -34,21 +32,9 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 
 use crate::cluster::STREAM_WINDOW;
-use crate::policy::{access_log, fault_injection, rate_limit, tracing};
+use crate::policy::{access_log, fault_injection, permission, rate_limit, tracing};
 use crate::stats;
 use crate::{http, wire};
-
-/// IPv4 networks whose clients are treated as internal (choices §1: `ipam.knownInternalCIDRs` of
-/// Kuma 2.13).
-const INTERNAL_V4: [(&str, u32); 4] = [
-    ("10.0.0.0", 8),
-    ("192.168.0.0", 16),
-    ("172.16.0.0", 12),
-    ("127.0.0.1", 32),
-];
-/// Internal IPv6 networks. Used only for IPv6 listeners, because Envoy rejects them on a host
-/// without IPv6.
-const INTERNAL_V6: [(&str, u32); 3] = [("fc00::", 7), ("fd00::", 8), ("::1", 128)];
 
 /// The kind of HTTP clients that connect to a filter chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +52,9 @@ const HEADERS_TIMEOUT_MILLIS: u32 = 10_000;
 /// connections for up to 15 minutes (Google 10, Cloudflare 15). If the gateway closed first, some
 /// of their requests would be reset.
 const IDLE_TIMEOUT_MILLIS: u32 = 960_000;
+/// Maximum number of request headers. Over HTTP/2 each cookie is a header, and Chromium keeps up to
+/// 180 per site. Half of a sidecar's limit, which leaves room for the headers that proxies add.
+const MAX_HEADER_COUNT: u32 = http::MAX_HEADER_COUNT / 2;
 /// HTTP/2 flow control window of a downstream connection, in bytes. Larger than the stream window
 /// so that a stalled upload does not block other streams.
 const CONNECTION_WINDOW: u32 = 4 * STREAM_WINDOW;
@@ -158,7 +147,7 @@ fn connection_manager(
             config_source: Some(wire::ads()),
             route_config_name: routes.to_owned(),
         })),
-        http_filters: http_filters(),
+        http_filters: http_filters(downstream),
         normalize_path: enabled(),
         merge_slashes: true,
         path_with_escaped_slashes_action: PathWithEscapedSlashesAction::UnescapeAndRedirect as i32,
@@ -169,6 +158,7 @@ fn connection_manager(
         stream_idle_timeout: wire::millis(5_000),
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
+            max_headers_count: wire::uint32(MAX_HEADER_COUNT),
             headers_with_underscores_action: HeadersWithUnderscoresAction::RejectRequest as i32,
             ..HttpProtocolOptions::default()
         }),
@@ -182,7 +172,11 @@ fn connection_manager(
             allow_connect: downstream == DownstreamKind::EnvoyOnly,
             ..Http2ProtocolOptions::default()
         }),
-        internal_address_config: Some(internal_addresses(&context.proxy.addresses)),
+        // Envoy obeys the `x-envoy-*` headers of internal clients, which can force retries. No client
+        // is internal unless a ProxyTemplate lists its range.
+        internal_address_config: None,
+        // Envoy replaces the ID of an external request, which would split a trace across meshes.
+        preserve_external_request_id: downstream == DownstreamKind::EnvoyOnly,
         upgrade_configs: vec![UpgradeConfig {
             upgrade_type: "websocket".to_owned(),
             ..UpgradeConfig::default()
@@ -201,27 +195,11 @@ fn default_host(hostname: &str, address: &str) -> String {
     }
 }
 
-fn internal_addresses(listen_addresses: &[IpAddr]) -> InternalAddressConfig {
-    let has_v6 = listen_addresses.iter().any(IpAddr::is_ipv6);
-    let v6: &[_] = if has_v6 { &INTERNAL_V6 } else { &[] };
-    let ranges = INTERNAL_V4
-        .iter()
-        .chain(v6)
-        .map(|(prefix, length)| CidrRange {
-            address_prefix: (*prefix).to_owned(),
-            prefix_len: wire::uint32(*length),
-        });
-    InternalAddressConfig {
-        cidr_ranges: ranges.collect(),
-        ..InternalAddressConfig::default()
-    }
-}
-
 /// Returns the HTTP filters in order, with the policy filters before the router.
 ///
 /// The list does not depend on which policies exist, because adding or removing a filter would
 /// drain all connections on the port.
-fn http_filters() -> Vec<HttpFilter> {
+fn http_filters(downstream: DownstreamKind) -> Vec<HttpFilter> {
     let filter = |name: &str, config: Any| HttpFilter {
         name: name.to_owned(),
         config_type: Some(ConfigType::TypedConfig(config)),
@@ -246,10 +224,13 @@ fn http_filters() -> Vec<HttpFilter> {
         }),
         ..Compressor::default()
     };
-    vec![
+    // First, so that denied requests do not count against a rate limit.
+    let permission = (downstream == DownstreamKind::EnvoyOnly).then(permission::filter);
+    let others = [
         filter(rate_limit::FILTER, wire::any(&rate_limit)),
         filter("gzip-compress", wire::any(&compressor)),
         fault_injection::filter(),
         filter("envoy.filters.http.router", wire::any(&Router::default())),
-    ]
+    ];
+    permission.into_iter().chain(others).collect()
 }

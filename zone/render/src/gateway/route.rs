@@ -18,8 +18,8 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{BoolValue, Struct, UInt64Value, Value};
 
 use crate::gateway::{action, redirect, route_match, tags};
-use crate::policy::{fault_injection, rate_limit, retry};
-use crate::{header, wire};
+use crate::policy::{fault_injection, permission, rate_limit, retry};
+use crate::{header, unsent, wire};
 
 /// Field number of `RouteConfiguration.virtual_hosts`.
 pub(crate) const VIRTUAL_HOSTS: u32 = 2;
@@ -43,6 +43,7 @@ pub(super) fn encode_config_head(name: &str, tags: &str) -> Vec<u8> {
         // Header mutations of a route take precedence over those of its virtual host.
         most_specific_header_mutations_wins: true,
         request_headers_to_add: vec![tags::header(tags), retry::safe_method_header()],
+        response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         // A route may reference a missing cluster. Its requests then fail with 500, instead of
         // Envoy rejecting the whole route configuration.
         validate_clusters: Some(BoolValue { value: false }),
@@ -59,7 +60,12 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
     } else {
         TlsRequirementType::None
     };
+    let allowed_clients = host.allowed_clients.iter();
     VirtualHost {
+        // At most one key, which encodes deterministically.
+        typed_per_filter_config: allowed_clients
+            .map(|allowed| (permission::FILTER.to_owned(), permission::config(allowed)))
+            .collect(),
         name: host.domain.clone(),
         domains: vec![host.domain.clone()],
         routes: host.fallback.map(fallback_route).into_iter().collect(),
@@ -101,7 +107,7 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
         Action::Forward(forward) => {
             let traffic = &forward.traffic;
             message.action = Some(EnvoyAction::Route(action::forward(forward, context)));
-            tags::strip_for_external(context.tags, &forward.backends, &mut message);
+            tags::adjust_for_route(context.tags, forward, &mut message);
             if traffic
                 .retry
                 .as_ref()

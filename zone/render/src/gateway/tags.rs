@@ -8,7 +8,7 @@
 use std::fmt::Write as _;
 
 use torii_ir::header::TAGS;
-use torii_ir::{Backend, Mirror, format};
+use torii_ir::{Backend, Forward, Mirror, format};
 use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use torii_proto::envoy::config::core::v3::HeaderValueOption;
@@ -20,21 +20,28 @@ pub(super) fn header(tags: &str) -> HeaderValueOption {
     header_with_value(&format::escape_literal(tags))
 }
 
-/// Removes the header from the requests of `route` that leave the mesh.
-pub(super) fn strip_for_external(tags: &str, backends: &[Backend], route: &mut Route) {
+/// Removes the header from the requests of `route` that leave the mesh. For the others, adds the
+/// FaultInjection that the route applies, so that the sidecar does not apply it again.
+pub(super) fn adjust_for_route(tags: &str, forward: &Forward, route: &mut Route) {
+    let backends = &forward.backends;
+    let marked = forward.traffic.fault.as_ref();
+    let marked = marked.map(|fault| format!("{tags}{}", fault.applied_tag()));
     let targets = backends.iter().map(|backend| &backend.target);
     let external: Vec<&str> = targets
         .filter(|target| target.is_external())
         .map(|target| target.cluster())
         .collect();
     if external.is_empty() {
+        let marked = marked.as_deref().map(header);
+        route.request_headers_to_add.splice(..0, marked);
         return;
     }
     route.request_headers_to_remove.push(TAGS.to_owned());
     if external.len() < backends.len() {
-        route
-            .request_headers_to_add
-            .insert(0, conditional_header(tags, &external));
+        route.request_headers_to_add.insert(
+            0,
+            conditional_header(marked.as_deref().unwrap_or(tags), &external),
+        );
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct EgressRoute {
 /// Builds the route to the ExternalServices with the `destination` tags. Returns `None` if none has
 /// these tags, or if none can be reached as configured, which is reported in the diagnostics.
 pub(crate) fn build_egress_route(
-    proxy: &ZoneProxy,
+    (proxy, system_ca): (&ZoneProxy, Option<&str>),
     (mesh, client): (&EgressMesh, &OutboundView),
     destination: &Tags,
     (server_name, cluster): (&str, &str),
@@ -95,7 +95,7 @@ pub(crate) fn build_egress_route(
     };
     Some(EgressRoute {
         chain,
-        cluster: crate::cluster::render(cluster, &translated),
+        cluster: crate::cluster::render_for_proxy(cluster, &translated, system_ca, report)?,
         secrets: tls.secrets,
     })
 }

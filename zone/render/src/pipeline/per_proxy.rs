@@ -8,15 +8,16 @@ use torii_ir::{Diagnostic, Diagnostics};
 use torii_mesh::{GatewayProxy, MissingSecretPolicy};
 use torii_translate::{ProxyTranslator, Translation};
 
+use crate::dp_features::DEFAULT_SYSTEM_CA;
 use crate::ecds::{EcdsListeners, EcdsRouteTables};
 use crate::gateway::render_listeners;
 use crate::mesh::proxy::sidecar::SidecarRenderer;
-use crate::patch;
 use crate::pipeline::SharedResources;
 use crate::resource::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
 use crate::scoped_routes::{ScopedListeners, ScopedRouteTables};
 use crate::tls::identity::ProxyIdentity;
 use crate::tls::secret;
+use crate::{cluster, patch};
 
 /// The inputs that are specific to one proxy of a group.
 #[derive(Clone, Debug)]
@@ -29,16 +30,20 @@ pub struct PerProxyInput {
     pub log_pipe: Option<Arc<str>>,
     /// Additional listen addresses.
     pub extra_addresses: Arc<[IpAddr]>,
+    /// Path of the file with the CA certificates that the proxy's host trusts.
+    pub system_ca: Option<Arc<str>>,
 }
 
 impl PerProxyInput {
-    /// Creates an input without an identity, log pipe or additional addresses.
+    /// Creates an input without an identity, log pipe or additional addresses, and with the default
+    /// trust store.
     pub fn new(proxy: Arc<GatewayProxy>) -> Self {
         Self {
             proxy,
             identity: None,
             log_pipe: None,
             extra_addresses: Arc::default(),
+            system_ca: Some(DEFAULT_SYSTEM_CA.into()),
         }
     }
 }
@@ -86,6 +91,15 @@ impl PerProxyRenderer {
         report.extend_errors(errors);
         report.extend_notes(notes);
         report.extend_errors(&last.errors);
+        let system_ca = input.system_ca.as_deref();
+        if system_ca != Some(DEFAULT_SYSTEM_CA) {
+            for (name, node) in &shared.system_verified_clusters {
+                match cluster::render_for_proxy(name, node, system_ca, &mut report) {
+                    Some(resource) => snapshot.upsert(TypeUrl::Cluster, resource),
+                    None => drop(snapshot.remove(TypeUrl::Cluster, name)),
+                }
+            }
+        }
         if let Some(patches) = &gateway.patches {
             let generated = snapshot.clone();
             patch::apply(&mut snapshot, patches, &mut report);

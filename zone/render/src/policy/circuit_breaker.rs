@@ -20,6 +20,14 @@ pub(crate) fn apply(breaker: &ir::CircuitBreaker, cluster: &mut Cluster) {
     panic_threshold::set_default(cluster);
 }
 
+/// Makes the 5xx detector eject an endpoint after `count` consecutive errors. The cluster must also
+/// define what counts as an error, as [`unsent::outlier_errors`](crate::unsent::outlier_errors) does.
+pub(crate) fn eject_on_errors(count: u32, cluster: &mut Cluster) {
+    let detection = cluster.outlier_detection.get_or_insert_default();
+    detection.consecutive_5xx = wire::uint32(count);
+    detection.enforcing_consecutive_5xx = wire::uint32(ALWAYS);
+}
+
 /// Builds the thresholds for the default routing priority, which is the only one in use.
 pub(crate) fn breakers(limits: ir::Limits) -> CircuitBreakers {
     CircuitBreakers {

@@ -3,25 +3,34 @@
 //! Envoy's retry conditions cannot depend on the method, so [`ir::Retry::safe_methods`] is
 //! implemented with a request header that adds a condition.
 
+use prost::encoding;
+
 use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::HeaderValueOption;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::config::route::v3::retry_policy::{
-    RetryBackOff, RetryHostPredicate, retry_host_predicate,
+    RetryBackOff, RetryHostPredicate, RetryPriority, retry_host_predicate, retry_priority,
 };
 use torii_proto::envoy::config::route::v3::{HeaderMatcher, RetryPolicy};
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use crate::{header, wire};
+use crate::{header, unsent, wire};
 
 /// Envoy's router adds the conditions in this request header to those of the route, and then
 /// removes the header.
 const RETRY_ON_HEADER: &str = "x-envoy-retry-on";
 /// A condition that Envoy does not recognize and therefore ignores.
 const RETRY_ON_NONE: &str = "none";
+
+/// The condition for requests that were not sent because the connection failed.
+const CONNECT_FAILURE: &str = "connect-failure";
+/// The condition that enables `retriable_headers`.
+const RETRIABLE_HEADERS: &str = "retriable-headers";
+/// Field number of `PreviousPrioritiesConfig.update_frequency`.
+const UPDATE_FREQUENCY_FIELD: u32 = 1;
 
 /// Maximum number of attempts to select an endpoint that has not been tried yet.
 const MAX_HOST_SELECTION_ATTEMPTS: i64 = 5;
@@ -62,8 +71,15 @@ pub(crate) fn policy(retry: &ir::Retry) -> RetryPolicy {
         })),
         ..HeaderMatcher::default()
     };
+    let mut retry_on: Vec<&str> = retry.retry_on.iter().map(String::as_str).collect();
+    let retries_unsent = retry_on.contains(&CONNECT_FAILURE);
+    if retries_unsent && !retry_on.contains(&RETRIABLE_HEADERS) {
+        retry_on.push(RETRIABLE_HEADERS);
+    }
     RetryPolicy {
-        retry_on: retry.retry_on.join(","),
+        retry_on: retry_on.join(","),
+        retriable_headers: retries_unsent.then(unsent::matcher).into_iter().collect(),
+        retry_priority: Some(previous_priorities(retry.retries.unwrap_or(1))),
         num_retries: retry.retries.and_then(wire::uint32),
         per_try_timeout: retry.per_try_timeout.map(wire::duration),
         retry_back_off: retry.back_off.map(|back_off| RetryBackOff {
@@ -87,6 +103,21 @@ fn previous_hosts_predicate() -> RetryHostPredicate {
             // The message has no fields.
             type_url: "type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate".to_owned(),
             value: Vec::new(),
+        })),
+    }
+}
+
+/// Returns the plugin that moves retries to the other zones when the local one is preferred. The
+/// first retry stays in the local zone, which may have another endpoint, unless it is the only one.
+fn previous_priorities(retries: u32) -> RetryPriority {
+    let attempts_per_priority = if retries > 1 { 2 } else { 1 };
+    let mut value = Vec::new();
+    encoding::int32::encode(UPDATE_FREQUENCY_FIELD, &attempts_per_priority, &mut value);
+    RetryPriority {
+        name: "envoy.retry_priorities.previous_priorities".to_owned(),
+        config_type: Some(retry_priority::ConfigType::TypedConfig(Any {
+            type_url: "type.googleapis.com/envoy.extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig".to_owned(),
+            value,
         })),
     }
 }

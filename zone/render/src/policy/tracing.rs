@@ -17,10 +17,11 @@ use torii_proto::envoy::config::trace::v3::tracing::http::ConfigType;
 use torii_proto::envoy::config::trace::v3::zipkin_config::CollectorEndpointVersion;
 use torii_proto::envoy::config::trace::v3::{DatadogConfig, ZipkinConfig};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::Tracing;
-use torii_proto::envoy::extensions::transport_sockets::tls::v3::UpstreamTlsContext;
+use torii_proto::envoy::extensions::transport_sockets::tls::v3::{CommonTlsContext, UpstreamTlsContext};
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::v3::Percent;
 
+use crate::tls::context::external_client_parameters;
 use crate::{stats, wire};
 
 const CONNECT_TIMEOUT_MILLIS: u32 = 10_000;
@@ -126,6 +127,10 @@ fn tls_socket(collector: &ir::Collector, is_ip: bool) -> TransportSocket {
             collector.host.clone()
         },
         allow_renegotiation: true,
+        common_tls_context: Some(CommonTlsContext {
+            tls_params: Some(external_client_parameters()),
+            ..CommonTlsContext::default()
+        }),
         ..UpstreamTlsContext::default()
     };
     TransportSocket {

@@ -179,10 +179,13 @@ fn mesh_context(
 }
 
 /// Builds the socket for direct TLS to an external service (gateway-xds §4.7). All certificates are
-/// inline, because none belongs to the mesh.
-pub fn upstream_external(tls: &ir::OriginateTls) -> TransportSocket {
-    let validation = tls.validation.as_ref().map(validation_context);
+/// inline, because none belongs to the mesh. `system_ca` is the path of the trust store on the proxy's
+/// host.
+pub fn upstream_external(tls: &ir::OriginateTls, system_ca: &str) -> TransportSocket {
+    let validation = tls.validation.as_ref();
+    let validation = validation.map(|validation| validation_context(validation, system_ca));
     let common = CommonTlsContext {
+        tls_params: Some(external_client_parameters()),
         tls_certificates: tls
             .client_certificate
             .iter()
@@ -192,7 +195,7 @@ pub fn upstream_external(tls: &ir::OriginateTls) -> TransportSocket {
         ..CommonTlsContext::default()
     };
     let context = UpstreamTlsContext {
-        common_tls_context: Some(common).filter(|common| *common != CommonTlsContext::default()),
+        common_tls_context: Some(common),
         sni: tls.sni.clone(),
         allow_renegotiation: tls.allow_renegotiation,
         ..UpstreamTlsContext::default()
@@ -200,13 +203,29 @@ pub fn upstream_external(tls: &ir::OriginateTls) -> TransportSocket {
     socket(&context, []).socket
 }
 
-fn validation_context(validation: &ir::ServerValidation) -> CertificateValidationContext {
+/// Returns the TLS parameters for servers outside the mesh. As a client, Envoy offers only TLS 1.2 by
+/// default.
+pub(crate) fn external_client_parameters() -> TlsParameters {
+    TlsParameters {
+        tls_maximum_protocol_version: TlsProtocol::TlSv13 as i32,
+        ..TlsParameters::default()
+    }
+}
+
+fn validation_context(
+    validation: &ir::ServerValidation,
+    system_ca: &str,
+) -> CertificateValidationContext {
+    let trusted_ca = match &validation.ca {
+        Some(pem) => Specifier::InlineString(pem.expose().to_owned()),
+        None => Specifier::Filename(system_ca.to_owned()),
+    };
     let names = validation.subject_name.iter().flat_map(|name| {
         [SanType::Dns, SanType::IpAddress]
             .map(|san_type| san_matcher(san_type, MatchPattern::Exact(name.clone())))
     });
     CertificateValidationContext {
-        trusted_ca: secret::data_source(Specifier::InlineString(validation.ca.expose().to_owned())),
+        trusted_ca: secret::data_source(trusted_ca),
         match_typed_subject_alt_names: names.collect(),
         ..CertificateValidationContext::default()
     }

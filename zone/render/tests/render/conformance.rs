@@ -17,6 +17,7 @@ use torii_resource::{Resource, Stamp};
 use crate::kuma_form::to_kuma_form;
 use crate::support::{parse_resources, render_gateway_proxy, resources_as_json};
 use differences::DIFFERENCES;
+use differences::failover::{FAILOVER, eject_on_unsent_requests};
 
 /// Renames route configurations as in Kuma 2.6 and later, where `*` stands for all hosts of an HTTP
 /// listener (gateway-xds §1.6).
@@ -108,8 +109,10 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
         let mut kuma = expected(&case);
         let applicable = DIFFERENCES
             .iter()
+            .chain(FAILOVER)
             .filter(|item| item.apply(&name, &mut kuma));
         applied.extend(applicable.map(|item| item.reason));
+        eject_on_unsent_requests(&mut kuma);
         rename_routes(&mut kuma);
         mask_secrets(&mut kuma);
         mask_secrets(&mut actual);
@@ -120,7 +123,7 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(case_count >= 20, "found only {case_count} cases");
-    for item in DIFFERENCES {
+    for item in DIFFERENCES.iter().chain(FAILOVER) {
         assert!(
             applied.contains(item.reason),
             "difference matches no case: {}",

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{Rendered, TypeUrl, render_egress, render_ingress};
+use torii_render::{DEFAULT_SYSTEM_CA, Rendered, TypeUrl, render_egress, render_ingress};
 
 use crate::envoy::assert_accepted;
 use crate::ingress::passthrough_routes;
@@ -71,7 +71,7 @@ fn index() -> Index {
 
 fn egress() -> Rendered {
     let view = index().egress(&ProxyId::egress("out")).unwrap();
-    let rendered = render_egress(&view, &BTreeMap::new());
+    let rendered = render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA));
     assert_eq!(problem_lines(&rendered.errors), [""; 0]);
     rendered
 }
@@ -171,7 +171,7 @@ destinations: [{match: {kuma.io/service: pay, env: test}}]
     let mut index = index();
     index.apply(changes(&parse_resources(documents).0));
     let view = index.egress(&ProxyId::egress("out")).unwrap();
-    let snapshot = render_egress(&view, &BTreeMap::new()).resources;
+    let snapshot = render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA)).resources;
     let listener = resources_as_json(&snapshot, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
     let mut chains = listener["filterChains"].as_array().unwrap().iter();
     let pay = |chain: &&Value| chain["filterChainMatch"]["serverNames"][0] == "pay{mesh=default}";
@@ -212,7 +212,11 @@ fn envoy_accepts_egress_config() {
 fn missing_certificate_is_reported_only_where_egress_is_needed() {
     let id = ProxyId::egress("out");
     let errors = |index: &Index| {
-        let rendered = render_egress(&index.egress(&id).unwrap(), &BTreeMap::new());
+        let rendered = render_egress(
+            &index.egress(&id).unwrap(),
+            &BTreeMap::new(),
+            Some(DEFAULT_SYSTEM_CA),
+        );
         problem_lines(&rendered.errors).concat()
     };
     let index_for = |zone: &str| {

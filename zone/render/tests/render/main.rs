@@ -28,4 +28,6 @@ mod renderer;
 mod sidecar;
 mod support;
 mod tls;
+mod traffic;
 mod tunnel;
+mod warnings;

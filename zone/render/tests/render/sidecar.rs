@@ -61,6 +61,7 @@ fn inbound(protocol: &str) -> String {
 pub(crate) fn rendered(documents: &[&str]) -> Rendered {
     let features = DataplaneFeatures {
         log_pipe: Some("/tmp/log.sock".into()),
+        system_ca: Some(torii_render::DEFAULT_SYSTEM_CA.into()),
         ..DataplaneFeatures::default()
     };
     rendered_for(&features, documents)

@@ -221,7 +221,7 @@ fn envoy_accepts_every_tls_context() {
         sni: sni.to_owned(),
         allow_renegotiation: true,
         validation: Some(ir::ServerValidation {
-            ca: SecretString::new(&ca),
+            ca: Some(SecretString::new(&ca)),
             subject_name: subject_name.map(str::to_owned),
         }),
         client_certificate: Some(server.clone().into()),
@@ -230,10 +230,10 @@ fn envoy_accepts_every_tls_context() {
         context::upstream_mesh(&mesh("echo")).socket,
         // The longest SNI that translation allows.
         context::upstream_mesh(&mesh(&"a".repeat(247))).socket,
-        context::upstream_external(&plain),
-        context::upstream_external(&verified("other.com", Some("other.com"))),
-        context::upstream_external(&verified("other.com", None)),
-        context::upstream_external(&verified("", Some("10.0.0.1"))),
+        context::upstream_external(&plain, ""),
+        context::upstream_external(&verified("other.com", Some("other.com")), ""),
+        context::upstream_external(&verified("other.com", None), ""),
+        context::upstream_external(&verified("", Some("10.0.0.1")), ""),
     ];
     let bootstrap = bootstrap(
         &secrets.each_ref().map(secret_json),

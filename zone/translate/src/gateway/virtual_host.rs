@@ -15,7 +15,7 @@ use crate::gateway::diff::difference;
 use crate::kuma::backend::BackendPosition;
 use crate::kuma::route::{self, RouteContext};
 use crate::kuma::virtual_hosts::Host;
-use crate::kuma::{listener, policies, redirect};
+use crate::kuma::{listener, permission, policies, redirect};
 
 /// Maximum number of new routes that are inserted one at a time, which avoids a sort that would
 /// compare all routes.
@@ -80,6 +80,7 @@ impl CachedVirtualHost {
             source: listener::source(context.gateway, host.listener),
             domain: host.hostname.clone(),
             require_tls,
+            allowed_clients: permission::allowed_clients(context.view, host.listener),
             response: ir::HeaderEdits {
                 values: hsts.into_iter().filter(|_| require_tls).collect(),
                 remove: Vec::new(),
@@ -117,6 +118,7 @@ impl CachedVirtualHost {
             && Arc::ptr_eq(&self.policies, &host.listener.policies)
             && self.secure == context.secure
             && self.misdirected == host.misdirected
+            && self.host.allowed_clients == permission::allowed_clients(context.view, host.listener)
     }
 
     /// Updates the routes to match those of `host`. Returns whether any was translated or removed.

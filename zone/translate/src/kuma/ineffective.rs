@@ -7,12 +7,12 @@ use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::torii::status::v1::{Category, Severity};
-use torii_resource::kinds::{self, TrafficRoute, VirtualOutbound};
+use torii_resource::gateway_warnings::{GatewayBinding, ListenerBinding};
+use torii_resource::kinds::{self, TrafficLog, TrafficRoute, VirtualOutbound};
 use torii_resource::policy::Policy;
 use torii_resource::tags::{SERVICE, match_rank};
-use torii_resource::{ResourceKey, defaults};
+use torii_resource::{ResourceKey, defaults, hostname};
 
-use crate::kuma::hostname;
 use crate::kuma::policies;
 use crate::policy::{access_log, tracing};
 
@@ -60,6 +60,40 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
     }
     report_mesh(mesh, report);
     report_routes(view, report);
+    report_combinations(view, report);
+}
+
+/// Reports the warnings that the REST API also returns when the resources are written.
+fn report_combinations(view: &GatewayGroupView, report: &mut Diagnostics) {
+    let Some(gateway) = &view.gateway else {
+        return;
+    };
+    let listeners = view.listeners.iter().map(|listener| {
+        let routes = listener.routes.iter();
+        ListenerBinding {
+            spec: &listener.spec,
+            tags: &listener.tags,
+            routes: routes
+                .filter_map(|route| Some((&route.key, route.conf.as_ref()?)))
+                .collect(),
+        }
+    });
+    let logs = view.listeners.iter();
+    let logs = logs.flat_map(|listener| listener.policies.of_kind::<TrafficLog>());
+    let binding = GatewayBinding {
+        key: &gateway.key,
+        proxy_tags: &view.tags,
+        listeners: listeners.collect(),
+        logs: logs.map(|candidate| candidate.policy).collect(),
+        permissions: view.permissions().collect(),
+    };
+    for warning in binding.warnings(&|_| true) {
+        let location = DiagnosticLocation {
+            xds_name: "all listeners",
+            resource: &warning.resource,
+        };
+        report.note(location, warning.field, warning.reason);
+    }
 }
 
 /// Reports routes that select listeners of this gateway but match none of them by protocol or

@@ -10,8 +10,7 @@ use torii_mesh::{Gateway, GatewayGroupView, ListenerView};
 use torii_proto::kuma::mesh::v1alpha1::certificate_authority_backend::Mode as CaMode;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
-
-use crate::kuma::hostname;
+use torii_resource::hostname;
 
 /// The valid listeners of one port.
 #[derive(Debug)]

@@ -43,7 +43,11 @@ pub(crate) fn route(
     } else {
         Protocol::Http
     };
-    let timeouts = Timeouts::for_gateway(&layers::<Timeout>(policies, backends), protocol);
+    let timeouts = layers::<Timeout>(policies, backends);
+    if !any_grpc {
+        report_unused_grpc_section(&timeouts, table, report);
+    }
+    let timeouts = Timeouts::for_gateway(&timeouts, protocol);
     ir::TrafficPolicy {
         request_timeout: Some(timeouts.request),
         stream_idle_timeout: Some(timeouts.stream_idle),
@@ -59,6 +63,34 @@ pub(crate) fn route(
                 report,
             )
         }),
+    }
+}
+
+/// Reports a Timeout that has only a `grpc` section, for named services that do not use gRPC.
+fn report_unused_grpc_section(
+    timeouts: &[&Policy<Timeout>],
+    table: &str,
+    report: &mut Diagnostics,
+) {
+    let unused = timeouts.iter().filter(|policy| {
+        let mut destinations = policy.spec.destinations.iter();
+        let conf = policy.spec.conf.unwrap_or_default();
+        conf.grpc.is_some()
+            && conf.http.is_none()
+            && destinations.all(|selector| {
+                selector
+                    .r#match
+                    .get(SERVICE)
+                    .is_some_and(|name| name != ANY)
+            })
+    });
+    for policy in unused {
+        let location = DiagnosticLocation {
+            xds_name: table,
+            resource: &policy.key,
+        };
+        let reason = "has no effect on a destination whose protocol is not grpc: tag the service with kuma.io/protocol: grpc, or use conf.http";
+        report.note(location, "conf.grpc", reason);
     }
 }
 

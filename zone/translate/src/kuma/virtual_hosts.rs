@@ -14,8 +14,8 @@ use std::sync::Arc;
 use torii_ir::name::ANY_HOST as ANY;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{IndexedRoute, ListenerView};
+use torii_resource::hostname;
 
-use crate::kuma::hostname;
 use crate::kuma::listener::ListenerGroup;
 
 /// A route with its normalized hostnames. An empty list matches every host.

@@ -74,10 +74,29 @@ impl Timeouts {
                 max_stream: lookup(max_stream_duration),
             },
             tcp_idle: lookup(|conf| Some(("conf.tcp.idleTimeout", conf.tcp?.idle_timeout?))),
-            request: lookup(|conf| Some(("conf.http.requestTimeout", conf.http?.request_timeout?))),
+            request: lookup(request_timeout),
             stream_idle: lookup(stream_idle_timeout),
         }
     }
+}
+
+/// A gRPC stream is one request, so a request timeout from the `http` section or from a less specific
+/// policy would end it before the limits of the `grpc` section do.
+fn request_timeout(conf: &Conf) -> Field {
+    let grpc_duration = || {
+        Some((
+            "conf.grpc.maxStreamDuration",
+            conf.grpc?.max_stream_duration?,
+        ))
+    };
+    let http = || Some(("conf.http.requestTimeout", conf.http?.request_timeout?));
+    let unlimited = || {
+        let grpc = conf.grpc?;
+        let is_set = grpc.stream_idle_timeout.is_some() || grpc.max_stream_duration.is_some();
+        is_set.then(|| ("conf.grpc", prost_types::Duration::default()))
+    };
+    let grpc_duration = grpc_duration().filter(is_nonzero);
+    grpc_duration.or_else(http).or_else(unlimited)
 }
 
 fn stream_idle_timeout(conf: &Conf) -> Field {

@@ -12,9 +12,8 @@ use torii_ir::{self as ir, ResourceRef, TracingProvider};
 use torii_mesh::{LocalAddresses, LoopReason, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::{TracingBackend, TrafficTrace};
 use torii_resource::format::proto_struct;
+use torii_resource::hostname;
 use torii_resource::kinds::Mesh;
-
-use crate::kuma::hostname;
 
 pub use sidecar::Tracer;
 

@@ -105,9 +105,12 @@ fn endpoint(
         .tls
         .as_ref()
         .map(|tls| originate_tls(host, tls, &secret));
-    let tls = tls
+    let mut tls = tls
         .transpose()
         .map_err(|(field, reason)| (format!("networking.tls.{field}"), reason))?;
+    if let Some(tls) = tls.as_mut().filter(|_| service.insecure_skip_verify) {
+        tls.validation.take_if(|validation| validation.ca.is_none());
+    }
     let mut tags = service.tags.clone();
     if tls.is_some() {
         // Two ExternalServices with the same tags may have different TLS settings.
@@ -182,8 +185,8 @@ fn originate_tls(
     Ok(ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
-        validation: ca.map(|ca| ir::ServerValidation {
-            ca: ir::SecretString::new(ca.as_str()),
+        validation: Some(ir::ServerValidation {
+            ca: ca.map(|ca| ir::SecretString::new(ca.as_str())),
             subject_name: (!tls.skip_hostname_verification).then(|| subject_name.to_owned()),
         }),
         client_certificate: client.map(ir::Certificate::from),

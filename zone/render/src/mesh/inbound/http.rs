@@ -26,8 +26,7 @@ use crate::mesh::inbound::model::ServedInbound;
 use crate::mesh::inbound::rules::InboundPolicies;
 use crate::mesh::inbound::source;
 use crate::policy::{fault_injection, rate_limit, tracing};
-use crate::stats;
-use crate::wire;
+use crate::{stats, unsent, wire};
 
 /// Fixed timeout that no policy changes (policies §7.2).
 const STREAM_IDLE_TIMEOUT_MILLIS: u32 = 3_600_000;
@@ -61,6 +60,7 @@ pub(crate) fn manager(
             },
         ),
         tracing: rules.tracing.as_ref().map(tracing::tracing),
+        local_reply_config: Some(unsent::local_reply()),
         http_filters: filters(inbound.workload.protocol, rules),
         route_specifier: Some(RouteSpecifier::RouteConfig(routes(inbound, rules))),
         upgrade_configs: vec![UpgradeConfig {
@@ -140,6 +140,7 @@ fn routes(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> RouteConfigur
         name: format!("inbound:{}", inbound.service),
         virtual_hosts: vec![host],
         request_headers_to_remove: vec![source::HEADER.to_owned()],
+        response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         validate_clusters: Some(BoolValue { value: false }),
         ..RouteConfiguration::default()
     }

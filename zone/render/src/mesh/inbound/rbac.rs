@@ -4,17 +4,17 @@
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::rbac::v3::permission::Rule;
-use torii_proto::envoy::config::rbac::v3::principal::{Authenticated, Identifier, Set};
+use torii_proto::envoy::config::rbac::v3::principal::{Identifier, Set};
 use torii_proto::envoy::config::rbac::v3::{
     Permission, Policy as RbacPolicy, Principal, Rbac as Rules,
 };
 use torii_proto::envoy::extensions::filters::network::rbac::v3::Rbac;
-use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, SERVICE, Tags};
 
+use crate::policy::permission::uri_principal;
 use crate::stats;
 use crate::wire;
 
@@ -63,7 +63,11 @@ fn source_principal(mesh: &str, source: &Tags) -> Principal {
     let services = services
         .into_iter()
         .map(|(_, service)| format!("spiffe://{mesh}/{service}"));
-    let mut ids: Vec<_> = others.chain(services).map(uri_principal).collect();
+    let mut ids: Vec<_> = others
+        .chain(services)
+        .map(MatchPattern::Exact)
+        .map(uri_principal)
+        .collect();
     match (ids.pop(), ids.is_empty()) {
         (None, _) => from_identifier(Identifier::Any(true)),
         (Some(only), true) => only,
@@ -72,16 +76,6 @@ fn source_principal(mesh: &str, source: &Tags) -> Principal {
             from_identifier(Identifier::AndIds(Set { ids }))
         }
     }
-}
-
-/// Builds a principal that matches a URI SAN of the peer's certificate.
-fn uri_principal(uri: String) -> Principal {
-    from_identifier(Identifier::Authenticated(Authenticated {
-        principal_name: Some(StringMatcher {
-            match_pattern: Some(MatchPattern::Exact(uri)),
-            ..StringMatcher::default()
-        }),
-    }))
 }
 
 fn from_identifier(identifier: Identifier) -> Principal {

@@ -55,7 +55,7 @@ pub(crate) fn rules(
         };
         match translate::fault_injection::translate(policy) {
             Ok(Some(faults)) => rules.faults.push(HttpFault {
-                headers: vec![sources],
+                headers: vec![sources, source::lacks(faults.applied_tag())],
                 ..fault_injection::config(&faults)
             }),
             Ok(None) => {}

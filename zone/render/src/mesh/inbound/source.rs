@@ -36,6 +36,19 @@ pub(crate) fn matcher(sources: &[Selector]) -> Option<HeaderMatcher> {
     })
 }
 
+/// Builds a matcher for requests whose header does not contain `entry`.
+pub(crate) fn lacks(entry: String) -> HeaderMatcher {
+    HeaderMatcher {
+        name: HEADER.to_owned(),
+        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
+            match_pattern: Some(MatchPattern::Contains(entry)),
+            ..StringMatcher::default()
+        })),
+        invert_match: true,
+        ..HeaderMatcher::default()
+    }
+}
+
 /// Builds the regex for one source. The header contains `&<key>=<value>,<value>&` for each key, in
 /// order. Values must match in full, whereas Kuma's pattern also matches a suffix, such as `web`
 /// for `b` (DEVIATE, policies §6.4).

@@ -34,7 +34,7 @@ use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_opti
 use crate::mesh::inbound::source;
 use crate::mesh::outbound::listener::OutboundSettings;
 use crate::policy::{access_log, rate_limit, retry, tracing};
-use crate::{header, stats, wire};
+use crate::{header, stats, unsent, wire};
 
 /// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1).
 pub(crate) fn manager(
@@ -140,6 +140,7 @@ fn routes(
         name: format!("outbound:{}", outbound.service),
         virtual_hosts: vec![host],
         request_headers_to_add: headers,
+        response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         validate_clusters: Some(BoolValue { value: false }),
         ..RouteConfiguration::default()
     }

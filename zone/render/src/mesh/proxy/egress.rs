@@ -21,13 +21,15 @@ use crate::tls::identity::ProxyIdentity;
 
 /// Renders the complete configuration of a zone egress: its listener and one cluster per SNI. A
 /// cluster contains either ExternalServices or the ingresses of other zones, to which connections
-/// are passed through. `identities` holds the egress's certificate for each mesh.
+/// are passed through. `identities` holds the egress's certificate for each mesh,
+/// and `system_ca` is the path of the trust store on its host.
 ///
 /// Configuration that cannot be served is reported in [`Rendered::errors`]. The rest is still
 /// served.
 pub fn render_egress(
     view: &EgressView,
     identities: &BTreeMap<Arc<str>, Arc<ProxyIdentity>>,
+    system_ca: Option<&str>,
 ) -> Rendered {
     let mut report = Diagnostics::default();
     let mut snapshot = XdsSnapshot::new();
@@ -89,7 +91,7 @@ pub fn render_egress(
                         report.error(location, "mtls.backends", reason);
                     }
                 } else if let Some(route) = build_egress_route(
-                    &view.proxy,
+                    (&view.proxy, system_ca),
                     (mesh, client),
                     &destination,
                     (&server_name, &cluster),

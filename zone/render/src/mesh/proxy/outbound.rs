@@ -283,9 +283,12 @@ impl<'a> OutboundParams<'a> {
             let Some((cluster, endpoints)) = translate(upstream, spec, &mut rendered.report) else {
                 continue;
             };
+            let system_ca = self.features.system_ca.as_deref();
+            let resource =
+                cluster::render_for_proxy(spec.name, &cluster, system_ca, &mut rendered.report);
             rendered
                 .resources
-                .push((TypeUrl::Cluster, cluster::render(spec.name, &cluster)));
+                .extend(resource.map(|resource| (TypeUrl::Cluster, resource)));
             if let Some(endpoints) = endpoints {
                 rendered
                     .resources

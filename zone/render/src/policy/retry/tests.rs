@@ -18,7 +18,7 @@ fn retries(confs: &[&str], protocol: Protocol) -> Option<Retry> {
     for_route(&policies.iter().collect::<Vec<_>>(), protocol)
 }
 
-/// Returns the retry policy as JSON, without the host selection fields that every policy has.
+/// Returns the retry policy as JSON, without the fields for host selection and failover.
 fn route(conf: &str, protocol: Protocol) -> Option<Value> {
     let retries = retries(&[conf], protocol)?;
     let mut policy = message(&super::policy(&retries));
@@ -29,6 +29,18 @@ fn route(conf: &str, protocol: Protocol) -> Option<Value> {
         "envoy.retry_host_predicates.previous_hosts"
     );
     fields.remove("hostSelectionRetryMaxAttempts").unwrap();
+    fields.remove("retryPriority").unwrap();
+    // A sidecar's failure to connect is retried like the proxy's own.
+    let conditions = retries.retry_on.join(",");
+    let is_unsent_retried = conditions.contains("connect-failure");
+    assert_eq!(
+        fields.remove("retriableHeaders").is_some(),
+        is_unsent_retried
+    );
+    if is_unsent_retried && !conditions.contains("retriable-headers") {
+        assert_eq!(fields["retryOn"], format!("{conditions},retriable-headers"));
+        fields["retryOn"] = conditions.into();
+    }
     Some(policy)
 }
 
@@ -54,6 +66,16 @@ fn protocol_selects_section_and_http2_uses_http() {
     ] {
         let found = route(both, protocol).map(|policy| policy["numRetries"].as_u64().unwrap());
         assert_eq!(found, retries, "{protocol:?}");
+    }
+}
+
+#[test]
+fn only_retry_goes_to_another_zone_but_first_of_several_stays_local() {
+    for (count, attempts_per_zone) in [(1, 1), (2, 2), (5, 2)] {
+        let conf = format!("{{http: {{numRetries: {count}}}}}");
+        let policy = message(&super::policy(&retries(&[&conf], Protocol::Http).unwrap()));
+        let frequency = &policy["retryPriority"]["typedConfig"]["updateFrequency"];
+        assert_eq!(*frequency, attempts_per_zone);
     }
 }
 

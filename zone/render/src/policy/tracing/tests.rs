@@ -136,6 +136,7 @@ fn https_collector_uses_tls_with_sni() {
                 "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
                 "sni": "zipkin.example.com",
                 "allowRenegotiation": true,
+                "commonTlsContext": {"tlsParams": {"tlsMaximumProtocolVersion": "TLSv1_3"}},
             },
         })
     );

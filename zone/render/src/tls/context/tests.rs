@@ -165,11 +165,22 @@ fn with_sni(sni: &str) -> ir::OriginateTls {
 }
 
 fn external(tls: &ir::OriginateTls) -> Value {
-    config_json(&upstream_external(tls))
+    let mut json = config_json(&upstream_external(tls, ""));
+    // All contexts offer TLS 1.3.
+    let common = json["commonTlsContext"].as_object_mut().unwrap();
+    assert_eq!(common.remove("tlsParams"), Some(tls_1_3()));
+    if common.is_empty() {
+        json.as_object_mut().unwrap().remove("commonTlsContext");
+    }
+    json
+}
+
+fn tls_1_3() -> Value {
+    json!({"tlsMaximumProtocolVersion": "TLSv1_3"})
 }
 
 #[test]
-fn external_upstream_without_ca_only_sets_sni() {
+fn unverified_external_upstream_only_sets_sni() {
     assert_eq!(
         external(&with_sni("httpbin.com")),
         upstream(json!({"sni": "httpbin.com"}))
@@ -190,7 +201,7 @@ fn external_upstream_with_ca_verifies_san() {
     let verifying = |sni: &str, name: Option<&str>| {
         external(&ir::OriginateTls {
             validation: Some(ir::ServerValidation {
-                ca: ir::SecretString::new(CA),
+                ca: Some(ir::SecretString::new(CA)),
                 subject_name: name.map(str::to_owned),
             }),
             ..with_sni(sni)
@@ -253,7 +264,7 @@ fn socket_match_selects_by_endpoint_tags() {
         tags: ["c", "a", "b"].into_iter().map(|key| (key, "1")).collect(),
         source: source(),
     };
-    let socket = upstream_external(&with_sni("httpbin.com"));
+    let socket = upstream_external(&with_sni("httpbin.com"), "");
     let mut cluster = Cluster {
         name: "c".to_owned(),
         ..Cluster::default()
@@ -267,7 +278,7 @@ fn socket_match_selects_by_endpoint_tags() {
         "match": {"a": "1", "b": "1", "c": "1"},
         "transportSocket": {
             "name": "envoy.transport_sockets.tls",
-            "typedConfig": upstream(json!({"sni": "httpbin.com"})),
+            "typedConfig": upstream(json!({"sni": "httpbin.com", "commonTlsContext": {"tlsParams": tls_1_3()}})),
         },
     }]);
     assert_eq!(json["transportSocketMatches"], expected);

@@ -2,6 +2,7 @@
 //! "defaults" refers to `docs/reference/defaults.md`.
 
 mod apply;
+pub(super) mod failover;
 
 /// A field in which Torii's configuration differs from Kuma's.
 pub(super) struct Difference {
@@ -20,19 +21,6 @@ pub(super) struct Difference {
 }
 
 pub(super) const DIFFERENCES: &[Difference] = &[
-    Difference {
-        case: "",
-        path: "listeners/*/filterChains/*/filters/*/typedConfig",
-        required_field: "rds",
-        field: "internalAddressConfig",
-        kuma: "",
-        torii: r#"{"cidrRanges": [
-            {"addressPrefix": "10.0.0.0", "prefixLen": 8},
-            {"addressPrefix": "192.168.0.0", "prefixLen": 16},
-            {"addressPrefix": "172.16.0.0", "prefixLen": 12},
-            {"addressPrefix": "127.0.0.1", "prefixLen": 32}]}"#,
-        reason: "choices §1: the list used by Kuma 2.13",
-    },
     Difference {
         case: "",
         path: "listeners/*/filterChains/*/filters/*/typedConfig",
@@ -437,6 +425,15 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         case: "",
+        path: "listeners/*/filterChains/*/filters/*/typedConfig/commonHttpProtocolOptions",
+        required_field: "idleTimeout",
+        field: "maxHeadersCount",
+        kuma: "",
+        torii: "500",
+        reason: "defaults: maximum number of request headers",
+    },
+    Difference {
+        case: "",
         path: "clusters/*",
         required_field: "connectTimeout",
         field: "upstreamConnectionOptions",
@@ -470,5 +467,18 @@ pub(super) const DIFFERENCES: &[Difference] = &[
         kuma: "",
         torii: "true",
         reason: "defaults: Host header of mirrored requests",
+    },
+    Difference {
+        case: "",
+        path: "clusters/*/transportSocketMatches/*/transportSocket/typedConfig",
+        required_field: "sni",
+        field: "commonTlsContext",
+        kuma: "",
+        torii: r#"{"tlsParams": {"tlsMaximumProtocolVersion": "TLSv1_3"}, "validationContext": {
+            "trustedCa": {"filename": "/etc/ssl/certs/ca-certificates.crt"},
+            "matchTypedSubjectAltNames": [
+                {"sanType": "DNS", "matcher": {"exact": "httpbin.com"}},
+                {"sanType": "IP_ADDRESS", "matcher": {"exact": "httpbin.com"}}]}}"#,
+        reason: "defaults: TLS to an ExternalService",
     },
 ];

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{Rendered, render_egress, render_ingress};
+use torii_render::{DEFAULT_SYSTEM_CA, Rendered, render_egress, render_ingress};
 use torii_resource::{Resource, ResourceKey};
 
 use super::{dependencies, resource};
@@ -72,7 +72,10 @@ fn all_rendered(index: &Index) -> BTreeMap<ProxyId, Rendered> {
     let view = index.ingress(&ingress).unwrap();
     let egresses = index.egresses().map(|id| {
         let view = index.egress(id).unwrap();
-        (id.clone(), render_egress(&view, &BTreeMap::new()))
+        (
+            id.clone(),
+            render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA)),
+        )
     });
     let mut all: BTreeMap<_, _> = egresses.collect();
     all.insert(ingress, render_ingress(&view, None));

@@ -40,6 +40,13 @@ fn http_inbound_applies_faults_and_rate_limits_by_source() {
         "streamIdleTimeout": "3600s",
         "forwardClientCertDetails": "SANITIZE_SET",
         "setCurrentClientCertDetails": {"uri": true},
+        "localReplyConfig": {"mappers": [{
+            "filter": {"responseFlagFilter": {"flags": ["UF"]}},
+            "headersToAdd": [{
+                "header": {"key": "x-torii-unsent", "value": "true"},
+                "appendAction": "OVERWRITE_IF_EXISTS_OR_ADD",
+            }],
+        }]},
         "upgradeConfigs": [{"upgradeType": "websocket"}],
         "httpFilters": [
             noop_fault_filter(),
@@ -49,6 +56,7 @@ fn http_inbound_applies_faults_and_rate_limits_by_source() {
         "routeConfig": {
             "name": "inbound:backend",
             "requestHeadersToRemove": ["x-kuma-tags"],
+            "responseHeadersToRemove": ["x-torii-unsent"],
             "validateClusters": false,
             "virtualHosts": [{
                 "name": "backend",
@@ -56,7 +64,11 @@ fn http_inbound_applies_faults_and_rate_limits_by_source() {
                 "typedPerFilterConfig": {"envoy.filters.http.fault": {
                     "@type": "type.googleapis.com/envoy.extensions.filters.http.fault.v3.HTTPFault",
                     "delay": {"fixedDelay": "5s", "percentage": {"numerator": 50}},
-                    "headers": from_web,
+                    "headers": [from_web[0], {
+                        "name": "x-kuma-tags",
+                        "stringMatch": {"contains": "&torii.io/fault-injection=delay&"},
+                        "invertMatch": true,
+                    }],
                 }},
                 "routes": [
                     {

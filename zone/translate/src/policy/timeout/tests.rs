@@ -159,6 +159,41 @@ fn grpc_section_applies_only_to_grpc_and_overrides_less_specific_policies() {
 }
 
 #[test]
+fn grpc_section_replaces_request_timeout_for_grpc() {
+    let general = "{http: {requestTimeout: 15s}}";
+    for (conf, grpc, others) in [
+        (
+            "{grpc: {streamIdleTimeout: 24h, maxStreamDuration: 24h}}",
+            86_400,
+            15,
+        ),
+        ("{grpc: {streamIdleTimeout: 24h}}", 0, 15),
+        ("{grpc: {maxStreamDuration: 0s}}", 0, 15),
+        ("{grpc: {}}", 15, 15),
+        (
+            "{http: {requestTimeout: 5s}, grpc: {maxStreamDuration: 1h}}",
+            3_600,
+            5,
+        ),
+        (
+            "{http: {requestTimeout: 5s}, grpc: {streamIdleTimeout: 5m, maxStreamDuration: 0s}}",
+            5,
+            5,
+        ),
+    ] {
+        for protocol in PROTOCOLS {
+            let expected = if protocol == Protocol::Grpc {
+                grpc
+            } else {
+                others
+            };
+            let timeouts = gateway_timeouts(&[conf, general], protocol);
+            assert_eq!(timeouts.request, seconds(expected), "{conf} {protocol:?}");
+        }
+    }
+}
+
+#[test]
 fn invalid_timeout_is_treated_as_unset() {
     let invalid = "{connectTimeout: -1s, tcp: {idleTimeout: -1s}, http: {requestTimeout: -1s, idleTimeout: -1s, \
                    streamIdleTimeout: -1s, maxStreamDuration: -1s}, grpc: {maxStreamDuration: -1s}}";

@@ -41,7 +41,10 @@ fn sni_is_server_name_or_dns_host() {
         let expected = ir::OriginateTls {
             sni: sni.to_owned(),
             allow_renegotiation: renegotiation == Some(true),
-            validation: None,
+            validation: Some(ir::ServerValidation {
+                ca: None,
+                subject_name: Some(server_name.unwrap_or(host).to_owned()),
+            }),
             client_certificate: None,
         };
         assert_eq!(translated(host, &tls), Ok(expected));
@@ -76,7 +79,7 @@ fn ca_requires_server_name_or_host_unless_verification_is_skipped() {
         };
         let found = translated(host, &tls).unwrap();
         let expected = ir::ServerValidation {
-            ca: ir::SecretString::new(CA),
+            ca: Some(ir::SecretString::new(CA)),
             subject_name: subject_name.map(str::to_owned),
         };
         assert_eq!((&*found.sni, found.validation), (sni, Some(expected)));
@@ -104,7 +107,7 @@ fn absent_secrets_are_replaced_by_placeholders() {
     };
     let tls = translated("httpbin.com", &tls).unwrap();
     assert_eq!(
-        tls.validation.unwrap().ca.expose(),
+        tls.validation.unwrap().ca.unwrap().expose(),
         "<certificates of the authority>"
     );
     let certificate = tls.client_certificate.unwrap();

@@ -28,7 +28,8 @@ pub(super) type Shared<T> = Arc<Mutex<T>>;
 /// Finds the state that a sidecar can share with others.
 #[derive(Debug, Default)]
 pub(crate) struct SharedSidecarState {
-    outbounds: Registry<(InputKey, Option<Arc<str>>), IncrementalOutbounds>,
+    /// Also keyed by the paths of the log pipe and the trust store.
+    outbounds: Registry<(InputKey, [Option<Arc<str>>; 2]), IncrementalOutbounds>,
     dns_tables: Registry<(InputKey, DnsMode), DnsTable>,
 }
 
@@ -59,9 +60,11 @@ impl SharedSidecarState {
         let features = DataplaneFeatures {
             log_pipe: features.log_pipe.clone().filter(|_| !is_shared),
             ipv6: features.ipv6,
+            system_ca: features.system_ca.clone(),
             ..DataplaneFeatures::default()
         };
-        let key = (input_key(&view.proxy, &features), features.log_pipe.clone());
+        let paths = [features.log_pipe.clone(), features.system_ca.clone()];
+        let key = (input_key(&view.proxy, &features), paths);
         let render = || IncrementalOutbounds::new(view.clone(), features, interner.clone());
         let shared = self.outbounds.get_or_insert(key, render);
         lock(&shared).refresh(view);

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 /// Returns a sort key that orders hostnames from most to least specific: exact names
 /// alphabetically, then wildcards by descending label count, then `*` (gateway-xds §1.6).
-pub(crate) fn specificity(hostname: &str) -> (bool, Reverse<usize>, &str) {
+pub fn specificity(hostname: &str) -> (bool, Reverse<usize>, &str) {
     let wildcard = hostname.starts_with('*');
     let labels = if wildcard {
         hostname.split('.').count()
@@ -16,7 +16,7 @@ pub(crate) fn specificity(hostname: &str) -> (bool, Reverse<usize>, &str) {
 
 /// Normalizes a hostname for comparison: lowercase, with `*` for an empty one. Returns `None`
 /// unless it is a valid Envoy domain, which is a DNS name optionally prefixed with `*.`.
-pub(crate) fn normalize(hostname: &str) -> Option<String> {
+pub fn normalize(hostname: &str) -> Option<String> {
     if hostname.is_empty() || hostname == "*" {
         return Some("*".to_owned());
     }
@@ -34,7 +34,7 @@ pub(crate) fn normalize(hostname: &str) -> Option<String> {
 
 /// Returns whether the pattern `outer` matches every hostname that `inner` matches
 /// (gateway-xds §1.7).
-pub(crate) fn covers(outer: &str, inner: &str) -> bool {
+pub fn covers(outer: &str, inner: &str) -> bool {
     outer == "*"
         || outer == inner
         || outer

@@ -1,0 +1,26 @@
+//! The clients that may use a cross-mesh listener.
+
+use serde::Serialize;
+
+use torii_resource::CompactMap;
+
+use crate::{Source, is_default};
+
+/// The proxies whose requests are accepted. All others get 403.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct AllowedClients {
+    /// The policy.
+    pub source: Source,
+    /// A proxy must match one of these. Never empty.
+    pub clients: Vec<ClientMatch>,
+}
+
+/// Conditions on the identity in a proxy's certificate, all of which must hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ClientMatch {
+    /// The mesh of the proxy. `None` matches any.
+    pub mesh: Option<String>,
+    /// Tags that the proxy has, including its service. No value is a wildcard.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tags: CompactMap,
+}

@@ -1,0 +1,87 @@
+//! Renders the allowed clients of a cross-mesh listener.
+//!
+//! The check is per request and per virtual host, because listeners with different permissions can
+//! share a port. A change therefore also applies to open connections.
+
+use prost::Message as _;
+
+use torii_ir as ir;
+use torii_proto::envoy::config::rbac::v3::permission::Rule;
+use torii_proto::envoy::config::rbac::v3::principal::{Authenticated, Identifier, Set};
+use torii_proto::envoy::config::rbac::v3::{Permission, Policy, Principal, Rbac as Rules};
+use torii_proto::envoy::extensions::filters::http::rbac::v3::Rbac;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
+use torii_proto::envoy::google::protobuf::Any;
+use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
+use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+
+use crate::wire;
+
+/// Name of the HTTP filter, and the key of its per-host configuration.
+pub(crate) const FILTER: &str = "envoy.filters.http.rbac";
+/// Field number of `RBACPerRoute.rbac`.
+const RBAC_FIELD: u32 = 2;
+
+/// Builds the HTTP filter. It has no effect on virtual hosts without a configuration.
+pub(crate) fn filter() -> HttpFilter {
+    HttpFilter {
+        name: FILTER.to_owned(),
+        config_type: Some(ConfigType::TypedConfig(wire::any(&Rbac::default()))),
+        ..HttpFilter::default()
+    }
+}
+
+/// Builds the configuration of the filter for a virtual host.
+pub(crate) fn config(allowed: &ir::AllowedClients) -> Any {
+    let policy = Policy {
+        permissions: vec![Permission {
+            rule: Some(Rule::Any(true)),
+        }],
+        principals: allowed.clients.iter().map(principal).collect(),
+        ..Policy::default()
+    };
+    let rbac = Rbac {
+        rules: Some(Rules {
+            // A single key encodes deterministically.
+            policies: [(allowed.source.resource.name.to_string(), policy)].into(),
+            ..Rules::default()
+        }),
+        ..Rbac::default()
+    };
+    let mut value = Vec::new();
+    wire::append(&mut value, RBAC_FIELD, &rbac.encode_to_vec());
+    Any {
+        type_url: "type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBACPerRoute"
+            .to_owned(),
+        value,
+    }
+}
+
+/// A mesh certificate has a SPIFFE ID, and a URI for each tag (mesh-traffic §1.10).
+fn principal(client: &ir::ClientMatch) -> Principal {
+    let mesh = match &client.mesh {
+        Some(mesh) => format!("spiffe://{mesh}/"),
+        None => "spiffe://".to_owned(),
+    };
+    let tags = client.tags.iter();
+    let tags = tags.map(|(key, value)| MatchPattern::Exact(format!("kuma://{key}/{value}")));
+    let uris = [MatchPattern::Prefix(mesh)].into_iter().chain(tags);
+    Principal {
+        identifier: Some(Identifier::AndIds(Set {
+            ids: uris.map(uri_principal).collect(),
+        })),
+    }
+}
+
+/// Builds a principal that matches a URI SAN of the peer's certificate.
+pub(crate) fn uri_principal(uri: MatchPattern) -> Principal {
+    Principal {
+        identifier: Some(Identifier::Authenticated(Authenticated {
+            principal_name: Some(StringMatcher {
+                match_pattern: Some(uri),
+                ..StringMatcher::default()
+            }),
+        })),
+    }
+}

@@ -1,0 +1,33 @@
+//! Translates the TrafficPermission of a cross-mesh listener.
+
+use torii_ir::{AllowedClients, ClientMatch, ResourceRef};
+use torii_mesh::{GatewayGroupView, ListenerView};
+use torii_resource::kinds::TrafficPermission;
+use torii_resource::tags::{ANY, MESH};
+
+/// Returns the clients that may use a listener, or `None` if it is not restricted. A source without
+/// `kuma.io/mesh` refers to the gateway's own mesh.
+pub(crate) fn allowed_clients(
+    view: &GatewayGroupView,
+    listener: &ListenerView,
+) -> Option<AllowedClients> {
+    if !listener.spec.cross_mesh {
+        return None;
+    }
+    let permission =
+        TrafficPermission::for_cross_mesh_listener(view.permissions(), &listener.tags)?;
+    let clients = permission.spec.sources.iter().map(|selector| {
+        let mesh = selector.r#match.get(MESH).unwrap_or(&permission.key.mesh);
+        let tags = selector.r#match.iter();
+        ClientMatch {
+            mesh: (mesh != ANY).then(|| mesh.clone()),
+            tags: tags
+                .filter(|(key, value)| *key != MESH && *value != ANY)
+                .collect(),
+        }
+    });
+    Some(AllowedClients {
+        source: ResourceRef::from_key::<TrafficPermission>(&permission.key).field("sources"),
+        clients: clients.collect(),
+    })
+}
