@@ -5,7 +5,7 @@ use std::sync::Arc;
 use torii_kds::subscription::Diff;
 use torii_render::{TypeUrl, XdsSnapshot};
 
-use super::type_state::TypeState;
+use super::type_state::{AckedVersion, TypeState};
 
 impl TypeState {
     /// Marks resources whose desired version, or Envoy's subscription or version, changed.
@@ -35,6 +35,12 @@ impl TypeState {
             let expected = self.compute_pending(type_url, snapshot).upserts;
             assert_eq!(self.pending.as_ref().unwrap().upserts, expected);
             assert_eq!(unsubscribed, self.unsubscribed);
+            let candidates = self.acked_that_may_differ(type_url);
+            for (name, entry) in &self.acked {
+                let desired = snapshot.get(type_url, name);
+                let is_desired = desired.is_some_and(|new| new.version.shared() == entry.version);
+                assert!(is_desired || candidates.iter().any(|(other, _)| *other == &**name));
+            }
         }
     }
 
@@ -60,6 +66,24 @@ impl TypeState {
         diff.upserts
             .retain(|name| !self.is_quarantined(name, snapshot.get(type_url, name)));
         diff
+    }
+
+    /// Returns the ACKed versions, except some that are known to be the desired ones.
+    ///
+    /// A listener is removed with every pod, so this avoids a scan of all listeners. It cannot for
+    /// other types, because some of their removals are never sent.
+    pub(super) fn acked_that_may_differ(&self, type_url: TypeUrl) -> Vec<(&str, &AckedVersion)> {
+        let is_tracked = type_url == TypeUrl::Listener && self.subscription.is_wildcard();
+        let Some(pending) = self.pending.as_ref().filter(|_| is_tracked) else {
+            let all = self.acked.iter();
+            return all.map(|(name, entry)| (&**name, entry)).collect();
+        };
+        let unsent = pending.upserts.iter().chain(&pending.removals);
+        let unsent = unsent.chain(self.quarantine.keys()).map(AsRef::as_ref);
+        let names = unsent.chain(self.in_flight_names());
+        names
+            .filter_map(|name| Some((name, self.acked.get(name)?)))
+            .collect()
     }
 
     /// Returns whether the newest version of every resource was sent or rejected.

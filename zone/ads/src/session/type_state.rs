@@ -482,8 +482,8 @@ impl TypeState {
                 .is_none_or(|resource| resource.version.as_str() != version)
         };
         let acked = self
-            .acked
-            .iter()
+            .acked_that_may_differ(type_url)
+            .into_iter()
             .filter(move |(name, entry)| differs(name, &entry.version))
             .map(|(_, entry)| entry.resource.as_ref());
         let unacked = self.in_flight.iter().flat_map(|response| &response.upserts);

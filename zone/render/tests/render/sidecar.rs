@@ -377,7 +377,7 @@ fn two_services_on_same_port_are_served_with_note() {
         MTLS_OFF,
         &dataplane(
             "{port: 8080, tags: {kuma.io/service: shop}},
-             {port: 8080, tags: {kuma.io/service: shop-headless}}",
+             {port: 8080, tags: {kuma.io/service: shop-headless, kuma.io/protocol: http}}",
         ),
     ]);
     assert!(all.errors.is_empty(), "{:?}", all.errors);

@@ -72,6 +72,16 @@ pub(crate) struct Workload<'a> {
     pub(crate) protocol: Protocol,
 }
 
+impl Workload<'_> {
+    /// Returns whether one listener can serve both. TCP is the default, so it contradicts no other
+    /// protocol: a headless Service often declares none for the port of an HTTP Service.
+    fn is_compatible_with(self, other: Self) -> bool {
+        let protocols = [self.protocol, other.protocol];
+        (self.address, self.port) == (other.address, other.port)
+            && (self.protocol == other.protocol || protocols.contains(&Protocol::Tcp))
+    }
+}
+
 /// Returns the valid inbounds of a Dataplane in document order.
 pub(crate) fn inbounds<'a>(
     networking: &'a Networking,
@@ -96,7 +106,7 @@ pub(crate) fn inbounds<'a>(
         let error = validate(&inbound).or_else(|| {
             let reason = "an earlier inbound has the same address and port: remove one of them";
             let (workload, _) = first?;
-            (workload != inbound.workload).then(|| ("port", reason.to_owned()))
+            (!workload.is_compatible_with(inbound.workload)).then(|| ("port", reason.to_owned()))
         });
         let location = DiagnosticLocation {
             xds_name: &inbound.listener,
