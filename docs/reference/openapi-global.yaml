@@ -882,6 +882,158 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /kubernetesservices:
+    get:
+      tags:
+      - KubernetesService
+      summary: Lists KubernetesService resources.
+      operationId: listKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KubernetesServiceList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/kubernetesservices/{name}":
+    get:
+      tags:
+      - KubernetesService
+      summary: Returns one KubernetesService.
+      operationId: getKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/KubernetesService"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - KubernetesService
+      summary: Creates or replaces one KubernetesService.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: putKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/KubernetesService"
+        required: true
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - KubernetesService
+      summary: Deletes one KubernetesService.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: deleteKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /mesh-insights:
     get:
       tags:
@@ -1573,20 +1725,75 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a Dataplane.
+      summary: >-
+        Returns the live statistics of a Dataplane's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getDataplaneClusters
       parameters:
       - $ref: "#/components/parameters/meshInPath"
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -1662,20 +1869,75 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a Dataplane.
+      summary: >-
+        Returns the live statistics of a Dataplane's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getDataplaneStats
       parameters:
       - $ref: "#/components/parameters/meshInPath"
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -1687,11 +1949,11 @@ paths:
       tags:
       - Proxies
       summary: >-
-        Returns a Dataplane's desired configuration in the format of Envoy's
-        `/config_dump`.
+        Returns the live `/config_dump` of a Dataplane's Envoy, with private keys
+        masked.
       description: |-
-        It stands in for Envoy's admin API, which other users on the proxy's host cannot access
-        (control-plane-api §9.2).
+        For a proxy that `torii dp run` does not run, returns the desired configuration in the same
+        format, without a bootstrap (control-plane-api §9.2).
       operationId: getDataplaneConfigDump
       parameters:
       - $ref: "#/components/parameters/meshInPath"
@@ -11396,6 +11658,44 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  "/torii/zones/{name}/connection":
+    get:
+      tags:
+      - Tokens
+      summary: Returns the addresses and CA of a zone's REST API, and a token for it.
+      description: >-
+        The zone itself reports the addresses and the CA. The token is therefore valid
+        only in that zone.
+      operationId: getZoneConnection
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      responses:
+        "200":
+          description: The connection settings.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ZoneConnection"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The zone does not exist.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone is unreachable, or is not a current Torii zone.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   "/torii/zones/{name}/kuma":
     post:
       tags:
@@ -12007,19 +12307,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneEgress.
+      summary: >-
+        Returns the live statistics of a ZoneEgress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneEgressClusters
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -12030,19 +12385,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneEgress.
+      summary: >-
+        Returns the live statistics of a ZoneEgress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneEgressStats
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -12053,9 +12463,7 @@ paths:
     get:
       tags:
       - Proxies
-      summary: >-
-        Returns a ZoneEgress's desired configuration in the format of Envoy's
-        `/config_dump`.
+      summary: Returns the `/config_dump` of a ZoneEgress's Envoy, as for a Dataplane.
       operationId: getZoneEgressConfigDump
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -12325,19 +12733,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneIngress.
+      summary: >-
+        Returns the live statistics of a ZoneIngress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneIngressClusters
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -12348,19 +12811,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneIngress.
+      summary: >-
+        Returns the live statistics of a ZoneIngress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneIngressStats
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -12371,9 +12889,7 @@ paths:
     get:
       tags:
       - Proxies
-      summary: >-
-        Returns a ZoneIngress's desired configuration in the format of Envoy's
-        `/config_dump`.
+      summary: Returns the `/config_dump` of a ZoneIngress's Envoy, as for a Dataplane.
       operationId: getZoneIngressConfigDump
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -12867,7 +13383,7 @@ components:
           - integer
           - "null"
           format: int32
-          description: HTTP status code. `None` for TCP, where the connection is closed.
+          description: HTTP status code. `None` if the connection is closed or the response is unknown.
           minimum: 0
         reason:
           type: string
@@ -12921,6 +13437,11 @@ components:
           oneOf:
           - $ref: "#/components/schemas/BackendProblem"
             description: Why requests to this backend fail, or `None` if it can serve them.
+          - type: "null"
+        gateway:
+          oneOf:
+          - $ref: "#/components/schemas/CrossMeshTrace"
+            description: Set if the backend is a cross-mesh gateway, which routes the request again.
           - type: "null"
     CaRotationPhase:
       type: string
@@ -13030,6 +13551,31 @@ components:
       properties:
         name:
           type: string
+    CrossMeshTrace:
+      type: object
+      description: The cross-mesh listener that a request is sent to.
+      required:
+      - mesh
+      - name
+      - port
+      - zone
+      properties:
+        mesh:
+          type: string
+          description: Mesh of the MeshGateway.
+        name:
+          type: string
+          description: Name of the MeshGateway.
+        port:
+          type: integer
+          format: int32
+          description: Port of the listener.
+          minimum: 0
+        zone:
+          type: string
+          description: >-
+            A zone that runs the gateway, preferably the client's. Empty if there are no
+            zones.
     DataplaneOverview:
       allOf:
       - $ref: "#/components/schemas/ResourceMetadata"
@@ -13129,7 +13675,9 @@ components:
           type:
           - object
           - "null"
-          description: Allowed values for each tag of the Dataplane.
+          description: |-
+            Allowed values for each tag of the Dataplane. With `kuma.io/service`, the Dataplane can have
+            no other tags, except `kuma.io/zone` and the `kuma.io/protocol` of an application.
           default: null
           additionalProperties:
             type: array
@@ -13139,7 +13687,9 @@ components:
             type: string
         type:
           type: string
-          description: "Proxy type: `dataplane`, `ingress`, `egress` or empty."
+          description: |-
+            Proxy type: `sidecar`, `delegated-gateway` or `builtin-gateway`. Kuma's values `dataplane`,
+            `ingress`, `egress` and the empty string are accepted too.
           default: ""
         workload:
           type: string
@@ -13208,7 +13758,7 @@ components:
           description: Health as reported by the gateway's Envoy. Empty if it was not queried.
     EnvoyConfigDump:
       type: object
-      description: The dynamic resources of a proxy in the format of Envoy's `/config_dump`.
+      description: The configuration of a proxy in the format of Envoy's `/config_dump`.
       required:
       - configs
       properties:
@@ -14122,6 +14672,16 @@ components:
               $ref: "#/components/schemas/ResourceMetadata"
           propertyNames:
             type: string
+    ProblemCategory:
+      type: string
+      description: What a problem is about.
+      enum:
+      - configuration
+      - noEffect
+      - endpoints
+      - traffic
+      - proxy
+      - controlPlane
     ProblemCause:
       type: object
       description: An invalid field in the format that older clients read.
@@ -14448,6 +15008,41 @@ components:
             type: string
           description: Remaining risks and follow-up actions for the operator.
           default: []
+    ReportedGateway:
+      type: object
+      description: The MeshGateway that a builtin gateway serves.
+      required:
+      - name
+      - listeners
+      properties:
+        name:
+          type: string
+          description: Name of the MeshGateway in the proxy's zone.
+        listeners:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedListener"
+          description: In the order of `conf.listeners`.
+    ReportedListener:
+      type: object
+      description: A listener of a builtin gateway.
+      required:
+      - tags
+      properties:
+        tags:
+          type: object
+          description: >-
+            The merged tags of the proxy, the MeshGateway and the listener, which routes
+            select.
+          additionalProperties:
+            type: string
+          propertyNames:
+            type: string
+        secrets:
+          type: array
+          items:
+            type: string
+          description: Names of the Secrets that hold its certificates.
     ReportedNode:
       type: object
       description: A node of a store's Raft group.
@@ -14476,7 +15071,7 @@ components:
           description: Whether the responding node can reach it. `None` if unknown.
     ReportedProblem:
       type: object
-      description: Configuration that is not served as its author may expect, or soon will not be.
+      description: A difference between what is declared and what is in effect, now or soon.
       required:
       - resource
       - field
@@ -14485,7 +15080,16 @@ components:
       properties:
         severity:
           $ref: "#/components/schemas/Severity"
-          description: Impact on client traffic.
+          description: Whether it is an error or a warning.
+        category:
+          $ref: "#/components/schemas/ProblemCategory"
+          description: What it is about.
+        zone:
+          type: string
+          description: The zone that has the problem. Empty if it is not specific to a zone.
+        mesh:
+          type: string
+          description: The mesh of `resource`. Empty if that belongs to no mesh.
         resource:
           type: string
           description: The affected resource, such as `MeshGatewayRoute default/edge-gateway-route`.
@@ -14494,7 +15098,7 @@ components:
           description: Field path.
         reason:
           type: string
-          description: The cause.
+          description: The cause and the fix.
         proxy:
           type: string
           description: "`mesh/name` of the first affected proxy. Empty if the problem is not specific to a proxy."
@@ -14561,6 +15165,39 @@ components:
             When the proxy connected, in milliseconds since the Unix epoch. 0 if it is disconnected or
             the time is unknown.
           minimum: 0
+        type:
+          $ref: "#/components/schemas/ReportedProxyType"
+          description: What the proxy does.
+        services:
+          type: array
+          items:
+            type: string
+          description: The services of its inbounds or its gateway.
+        tags:
+          type: array
+          items:
+            type: object
+            additionalProperties:
+              type: string
+            propertyNames:
+              type: string
+          description: >-
+            The tags of each inbound, or of its gateway. Omitted for a sidecar that has no
+            problem.
+        gateway:
+          oneOf:
+          - $ref: "#/components/schemas/ReportedGateway"
+            description: The MeshGateway that it serves, if it is a builtin gateway that one selects.
+          - type: "null"
+    ReportedProxyType:
+      type: string
+      description: The role of a proxy.
+      enum:
+      - sidecar
+      - builtinGateway
+      - delegatedGateway
+      - ingress
+      - egress
     ReportedRejection:
       type: object
       description: An xDS update that Envoy rejected (a NACK).
@@ -14752,6 +15389,21 @@ components:
             type: string
             enum:
             - closed
+      - type: object
+        description: |-
+          The configuration that should handle the request is not in effect, so the response is
+          unknown.
+        required:
+        - reason
+        - kind
+        properties:
+          reason:
+            type: string
+            description: The cause and the fix.
+          kind:
+            type: string
+            enum:
+            - notServed
       - allOf:
         - $ref: "#/components/schemas/LocalReply"
           description: The gateway responds without contacting a backend.
@@ -15368,11 +16020,10 @@ components:
       description: The proxies behind a service and their health.
     Severity:
       type: string
-      description: Impact of a problem on client traffic.
+      description: Whether a problem needs action now.
       enum:
-      - notice
-      - degraded
-      - outage
+      - warning
+      - error
     StagedPart:
       type: object
       description: Response to the upload of one part of a backup.
@@ -15431,8 +16082,8 @@ components:
           items:
             $ref: "#/components/schemas/ReportedProblem"
           description: >-
-            Problems detected by this control plane. Problems reported by zones are in
-            `zones`.
+            All errors and warnings, errors first. It includes `warnings` and the problems
+            of `zones`.
         expirations:
           type: array
           items:
@@ -15501,7 +16152,7 @@ components:
           type: array
           items:
             type: string
-          description: The user's groups, the zone's scopes or the Dataplane's tags.
+          description: The user's groups, the zone's scopes or the Dataplane's type and tags.
         expires:
           type: string
           format: date-time
@@ -15712,6 +16363,27 @@ components:
           items:
             type: string
           description: Warnings that did not prevent the write.
+    ZoneConnection:
+      type: object
+      description: "Response to `GET /torii/zones/{name}/connection`: what a client needs to call a zone directly."
+      required:
+      - addresses
+      - ca
+      - token
+      properties:
+        addresses:
+          type: array
+          items:
+            type: string
+          description: URLs of the zone's REST API, as the zone reports them.
+        ca:
+          type: string
+          description: The zone's CA certificate as PEM.
+        token:
+          type: string
+          description: |-
+            A copy of the caller's token that only this zone accepts. It expires and is revoked together
+            with the original.
     ZoneEgressOverview:
       allOf:
       - $ref: "#/components/schemas/ResourceMetadata"
@@ -17736,6 +18408,97 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/HostnameGenerator"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    KubernetesService:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - KubernetesService
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            clusterIPs:
+              type: array
+              items: {}
+            externalIPs:
+              type:
+              - array
+              - "null"
+              items: {}
+            ports:
+              type: array
+              items: {}
+            meshes:
+              type:
+              - array
+              - "null"
+              items: {}
+            otherPods:
+              type:
+              - number
+              - "null"
+          additionalProperties: false
+          required:
+          - clusterIPs
+          - ports
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    KubernetesServiceList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/KubernetesService"
           description: The items of this page.
         next:
           type:
@@ -23477,6 +24240,7 @@ components:
       - $ref: "#/components/schemas/GlobalSecret"
       - $ref: "#/components/schemas/HealthCheck"
       - $ref: "#/components/schemas/HostnameGenerator"
+      - $ref: "#/components/schemas/KubernetesService"
       - $ref: "#/components/schemas/Mesh"
       - $ref: "#/components/schemas/MeshAccessLog"
       - $ref: "#/components/schemas/MeshCircuitBreaker"

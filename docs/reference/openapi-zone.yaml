@@ -882,6 +882,187 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /kubernetesservices:
+    get:
+      tags:
+      - KubernetesService
+      summary: Lists KubernetesService resources.
+      operationId: listKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KubernetesServiceList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/kubernetesservices/{name}":
+    get:
+      tags:
+      - KubernetesService
+      summary: Returns one KubernetesService.
+      operationId: getKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/KubernetesService"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - KubernetesService
+      summary: Creates or replaces one KubernetesService.
+      operationId: putKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/KubernetesService"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - KubernetesService
+      summary: Deletes one KubernetesService.
+      operationId: deleteKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /mesh-insights:
     get:
       tags:
@@ -1573,20 +1754,75 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a Dataplane.
+      summary: >-
+        Returns the live statistics of a Dataplane's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getDataplaneClusters
       parameters:
       - $ref: "#/components/parameters/meshInPath"
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -1662,20 +1898,75 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a Dataplane.
+      summary: >-
+        Returns the live statistics of a Dataplane's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getDataplaneStats
       parameters:
       - $ref: "#/components/parameters/meshInPath"
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -1687,11 +1978,11 @@ paths:
       tags:
       - Proxies
       summary: >-
-        Returns a Dataplane's desired configuration in the format of Envoy's
-        `/config_dump`.
+        Returns the live `/config_dump` of a Dataplane's Envoy, with private keys
+        masked.
       description: |-
-        It stands in for Envoy's admin API, which other users on the proxy's host cannot access
-        (control-plane-api §9.2).
+        For a proxy that `torii dp run` does not run, returns the desired configuration in the same
+        format, without a bootstrap (control-plane-api §9.2).
       operationId: getDataplaneConfigDump
       parameters:
       - $ref: "#/components/parameters/meshInPath"
@@ -11375,19 +11666,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneEgress.
+      summary: >-
+        Returns the live statistics of a ZoneEgress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneEgressClusters
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -11398,19 +11744,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneEgress.
+      summary: >-
+        Returns the live statistics of a ZoneEgress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneEgressStats
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -11421,9 +11822,7 @@ paths:
     get:
       tags:
       - Proxies
-      summary: >-
-        Returns a ZoneEgress's desired configuration in the format of Envoy's
-        `/config_dump`.
+      summary: Returns the `/config_dump` of a ZoneEgress's Envoy, as for a Dataplane.
       operationId: getZoneEgressConfigDump
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -11722,19 +12121,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneIngress.
+      summary: >-
+        Returns the live statistics of a ZoneIngress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneIngressClusters
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -11745,19 +12199,74 @@ paths:
     get:
       tags:
       - Proxies
-      summary: Rejects a request for the Envoy admin API of a ZoneIngress.
+      summary: >-
+        Returns the live statistics of a ZoneIngress's Envoy or, at `/clusters`, its
+        clusters.
       operationId: getZoneIngressStats
       parameters:
       - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: format
+        in: query
+        description: With `json`, Envoy's JSON format instead of text.
+        required: false
+        schema:
+          type: string
+      - name: usedonly
+        in: query
+        description: With `false`, includes the statistics that Envoy has never updated.
+        required: false
+        schema:
+          type: boolean
+      - name: filter
+        in: query
+        description: RE2 expression that selects statistics by name, of at most 1,024 bytes.
+        required: false
+        schema:
+          type: string
       responses:
+        "200":
+          description: Envoy's response.
+          content:
+            text/plain:
+              schema:
+                type: string
+            application/json:
+              schema:
+                type: object
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not connected.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
         "405":
-          description: Always. The error shows how to query Envoy on its host.
+          description: The proxy is not run by `torii dp run`.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "413":
+          description: The response is too large.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone or Envoy did not respond.
           content:
             application/json:
               schema:
@@ -11768,9 +12277,7 @@ paths:
     get:
       tags:
       - Proxies
-      summary: >-
-        Returns a ZoneIngress's desired configuration in the format of Envoy's
-        `/config_dump`.
+      summary: Returns the `/config_dump` of a ZoneIngress's Envoy, as for a Dataplane.
       operationId: getZoneIngressConfigDump
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -12273,7 +12780,7 @@ components:
           - integer
           - "null"
           format: int32
-          description: HTTP status code. `None` for TCP, where the connection is closed.
+          description: HTTP status code. `None` if the connection is closed or the response is unknown.
           minimum: 0
         reason:
           type: string
@@ -12328,6 +12835,11 @@ components:
           - $ref: "#/components/schemas/BackendProblem"
             description: Why requests to this backend fail, or `None` if it can serve them.
           - type: "null"
+        gateway:
+          oneOf:
+          - $ref: "#/components/schemas/CrossMeshTrace"
+            description: Set if the backend is a cross-mesh gateway, which routes the request again.
+          - type: "null"
     Choice:
       type: object
       description: A candidate of a selection step.
@@ -12370,6 +12882,31 @@ components:
       properties:
         name:
           type: string
+    CrossMeshTrace:
+      type: object
+      description: The cross-mesh listener that a request is sent to.
+      required:
+      - mesh
+      - name
+      - port
+      - zone
+      properties:
+        mesh:
+          type: string
+          description: Mesh of the MeshGateway.
+        name:
+          type: string
+          description: Name of the MeshGateway.
+        port:
+          type: integer
+          format: int32
+          description: Port of the listener.
+          minimum: 0
+        zone:
+          type: string
+          description: >-
+            A zone that runs the gateway, preferably the client's. Empty if there are no
+            zones.
     DataplaneOverview:
       allOf:
       - $ref: "#/components/schemas/ResourceMetadata"
@@ -12469,7 +13006,9 @@ components:
           type:
           - object
           - "null"
-          description: Allowed values for each tag of the Dataplane.
+          description: |-
+            Allowed values for each tag of the Dataplane. With `kuma.io/service`, the Dataplane can have
+            no other tags, except `kuma.io/zone` and the `kuma.io/protocol` of an application.
           default: null
           additionalProperties:
             type: array
@@ -12479,7 +13018,9 @@ components:
             type: string
         type:
           type: string
-          description: "Proxy type: `dataplane`, `ingress`, `egress` or empty."
+          description: |-
+            Proxy type: `sidecar`, `delegated-gateway` or `builtin-gateway`. Kuma's values `dataplane`,
+            `ingress`, `egress` and the empty string are accepted too.
           default: ""
         workload:
           type: string
@@ -12548,7 +13089,7 @@ components:
           description: Health as reported by the gateway's Envoy. Empty if it was not queried.
     EnvoyConfigDump:
       type: object
-      description: The dynamic resources of a proxy in the format of Envoy's `/config_dump`.
+      description: The configuration of a proxy in the format of Envoy's `/config_dump`.
       required:
       - configs
       properties:
@@ -13342,6 +13883,16 @@ components:
               $ref: "#/components/schemas/ResourceMetadata"
           propertyNames:
             type: string
+    ProblemCategory:
+      type: string
+      description: What a problem is about.
+      enum:
+      - configuration
+      - noEffect
+      - endpoints
+      - traffic
+      - proxy
+      - controlPlane
     ProblemCause:
       type: object
       description: An invalid field in the format that older clients read.
@@ -13622,6 +14173,41 @@ components:
         envoy:
           $ref: "#/components/schemas/EnvoyVersionInfo"
           description: Version of Envoy.
+    ReportedGateway:
+      type: object
+      description: The MeshGateway that a builtin gateway serves.
+      required:
+      - name
+      - listeners
+      properties:
+        name:
+          type: string
+          description: Name of the MeshGateway in the proxy's zone.
+        listeners:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedListener"
+          description: In the order of `conf.listeners`.
+    ReportedListener:
+      type: object
+      description: A listener of a builtin gateway.
+      required:
+      - tags
+      properties:
+        tags:
+          type: object
+          description: >-
+            The merged tags of the proxy, the MeshGateway and the listener, which routes
+            select.
+          additionalProperties:
+            type: string
+          propertyNames:
+            type: string
+        secrets:
+          type: array
+          items:
+            type: string
+          description: Names of the Secrets that hold its certificates.
     ReportedNode:
       type: object
       description: A node of a store's Raft group.
@@ -13650,7 +14236,7 @@ components:
           description: Whether the responding node can reach it. `None` if unknown.
     ReportedProblem:
       type: object
-      description: Configuration that is not served as its author may expect, or soon will not be.
+      description: A difference between what is declared and what is in effect, now or soon.
       required:
       - resource
       - field
@@ -13659,7 +14245,16 @@ components:
       properties:
         severity:
           $ref: "#/components/schemas/Severity"
-          description: Impact on client traffic.
+          description: Whether it is an error or a warning.
+        category:
+          $ref: "#/components/schemas/ProblemCategory"
+          description: What it is about.
+        zone:
+          type: string
+          description: The zone that has the problem. Empty if it is not specific to a zone.
+        mesh:
+          type: string
+          description: The mesh of `resource`. Empty if that belongs to no mesh.
         resource:
           type: string
           description: The affected resource, such as `MeshGatewayRoute default/edge-gateway-route`.
@@ -13668,7 +14263,7 @@ components:
           description: Field path.
         reason:
           type: string
-          description: The cause.
+          description: The cause and the fix.
         proxy:
           type: string
           description: "`mesh/name` of the first affected proxy. Empty if the problem is not specific to a proxy."
@@ -13735,6 +14330,39 @@ components:
             When the proxy connected, in milliseconds since the Unix epoch. 0 if it is disconnected or
             the time is unknown.
           minimum: 0
+        type:
+          $ref: "#/components/schemas/ReportedProxyType"
+          description: What the proxy does.
+        services:
+          type: array
+          items:
+            type: string
+          description: The services of its inbounds or its gateway.
+        tags:
+          type: array
+          items:
+            type: object
+            additionalProperties:
+              type: string
+            propertyNames:
+              type: string
+          description: >-
+            The tags of each inbound, or of its gateway. Omitted for a sidecar that has no
+            problem.
+        gateway:
+          oneOf:
+          - $ref: "#/components/schemas/ReportedGateway"
+            description: The MeshGateway that it serves, if it is a builtin gateway that one selects.
+          - type: "null"
+    ReportedProxyType:
+      type: string
+      description: The role of a proxy.
+      enum:
+      - sidecar
+      - builtinGateway
+      - delegatedGateway
+      - ingress
+      - egress
     ReportedRejection:
       type: object
       description: An xDS update that Envoy rejected (a NACK).
@@ -13926,6 +14554,21 @@ components:
             type: string
             enum:
             - closed
+      - type: object
+        description: |-
+          The configuration that should handle the request is not in effect, so the response is
+          unknown.
+        required:
+        - reason
+        - kind
+        properties:
+          reason:
+            type: string
+            description: The cause and the fix.
+          kind:
+            type: string
+            enum:
+            - notServed
       - allOf:
         - $ref: "#/components/schemas/LocalReply"
           description: The gateway responds without contacting a backend.
@@ -14480,11 +15123,10 @@ components:
       description: The proxies behind a service and their health.
     Severity:
       type: string
-      description: Impact of a problem on client traffic.
+      description: Whether a problem needs action now.
       enum:
-      - notice
-      - degraded
-      - outage
+      - warning
+      - error
     Status:
       type: object
       description: Response to `GET /torii/status` on a global or zone control plane.
@@ -14540,8 +15182,8 @@ components:
           items:
             $ref: "#/components/schemas/ReportedProblem"
           description: >-
-            Problems detected by this control plane. Problems reported by zones are in
-            `zones`.
+            All errors and warnings, errors first. It includes `warnings` and the problems
+            of `zones`.
         expirations:
           type: array
           items:
@@ -14610,7 +15252,7 @@ components:
           type: array
           items:
             type: string
-          description: The user's groups, the zone's scopes or the Dataplane's tags.
+          description: The user's groups, the zone's scopes or the Dataplane's type and tags.
         expires:
           type: string
           format: date-time
@@ -16819,6 +17461,97 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/HostnameGenerator"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    KubernetesService:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - KubernetesService
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            clusterIPs:
+              type: array
+              items: {}
+            externalIPs:
+              type:
+              - array
+              - "null"
+              items: {}
+            ports:
+              type: array
+              items: {}
+            meshes:
+              type:
+              - array
+              - "null"
+              items: {}
+            otherPods:
+              type:
+              - number
+              - "null"
+          additionalProperties: false
+          required:
+          - clusterIPs
+          - ports
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    KubernetesServiceList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/KubernetesService"
           description: The items of this page.
         next:
           type:
@@ -22560,6 +23293,7 @@ components:
       - $ref: "#/components/schemas/GlobalSecret"
       - $ref: "#/components/schemas/HealthCheck"
       - $ref: "#/components/schemas/HostnameGenerator"
+      - $ref: "#/components/schemas/KubernetesService"
       - $ref: "#/components/schemas/Mesh"
       - $ref: "#/components/schemas/MeshAccessLog"
       - $ref: "#/components/schemas/MeshCircuitBreaker"

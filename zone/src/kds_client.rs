@@ -121,7 +121,7 @@ impl KdsClientStatus {
             let reason = format!(
                 "serving the previous control plane's state as of {since:.0} until the zone connects to the global control plane"
             );
-            problem(&zone, Severity::Notice, "", reason)
+            problem(&zone, Severity::Warning, "", reason)
         });
         let upload_ok = self.upload_error.is_empty() || self.connected_to.is_empty();
         let upload_error = (!upload_ok).then(|| {
@@ -129,7 +129,7 @@ impl KdsClientStatus {
                 "proxy updates from this zone are not reaching the global control plane or other zones: {}",
                 self.upload_error
             );
-            problem(&zone, Severity::Degraded, "", reason)
+            problem(&zone, Severity::Error, "", reason)
         });
         let conflicts = self.conflicts.iter().map(|rejected| {
             let key = rejected.key.as_ref();
@@ -141,14 +141,14 @@ impl KdsClientStatus {
                     "not imported from the global control plane: {}",
                     rejected.reason
                 ),
-                severity: Severity::Degraded.into(),
+                severity: Severity::Error.into(),
                 ..Problem::default()
             }
         });
         let rejected = self.rejected.iter().map(|(type_name, reason)| Problem {
             kind: type_name.to_string(),
             reason: format!("the global control plane rejected resources of this zone: {reason}"),
-            severity: Severity::Degraded.into(),
+            severity: Severity::Error.into(),
             ..Problem::default()
         });
         let zone = standby_since.into_iter().chain(upload_error);

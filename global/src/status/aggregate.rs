@@ -335,7 +335,7 @@ impl LocalZone {
             let nacks = self.nacks.iter().map(|(type_name, message)| Problem {
                 kind: type_name.clone(),
                 reason: format!("rejected by the zone: {message}"),
-                severity: Severity::Degraded.into(),
+                severity: Severity::Error.into(),
                 ..Problem::default()
             });
             let report = state.report.get_or_insert_default();
@@ -359,7 +359,7 @@ fn add_name_conflict(state: &mut ZoneState, address: &str) {
             "duplicate zone name: the zone {location} is connected, and the zone at {address} is rejected. Give each zone its own name and token"
         ),
         // The rejected zone serves stale configuration, or none.
-        severity: Severity::Degraded.into(),
+        severity: Severity::Error.into(),
         ..Problem::default()
     };
     state.report.get_or_insert_default().problems.push(problem);

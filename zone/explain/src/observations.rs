@@ -46,7 +46,7 @@ impl Observations<'_> {
                 let in_mesh = gateway.endpoints.get(name).map(|endpoints| &**endpoints);
                 let endpoints = backend::endpoints(cluster, in_mesh);
                 let reason = self
-                    .outage(&backend.source)
+                    .error(&backend.source)
                     .or_else(|| self.backend_failure(&cluster.service, endpoints));
                 trace.problem = reason.map(BackendProblem::new);
             }
@@ -71,18 +71,18 @@ impl Observations<'_> {
             ));
         }
         let chain = reached.chain?;
-        if let Some(reason) = self.outage(&chain.source) {
+        if let Some(reason) = self.error(&chain.source) {
             return not_served(reason);
         }
         let server_name = request.server_name.as_deref();
         if let Some(reason) = certificate::rejection(gateway, chain, server_name, self.now) {
             return Some(RequestOutcome::Closed { reason });
         }
-        not_served(self.outage(&reached.route?.source)?)
+        not_served(self.error(&reached.route?.source)?)
     }
 
     /// Returns why the listener, route or backend from `source` serves no traffic.
-    fn outage(&self, source: &ir::Source) -> Option<String> {
+    fn error(&self, source: &ir::Source) -> Option<String> {
         let resource = source.resource.key();
         let found = self.diagnostics.iter().find(|diagnostic| {
             let rest = diagnostic.field.strip_prefix(&*source.field);

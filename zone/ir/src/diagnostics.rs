@@ -26,7 +26,7 @@ pub struct Diagnostic {
 impl Diagnostic {
     /// Returns whether the listener, route or backend at `field` serves no traffic.
     pub fn is_outage(&self) -> bool {
-        self.severity == Severity::Outage
+        self.severity == Severity::Error
     }
 }
 
@@ -73,18 +73,7 @@ impl Diagnostics {
         field: impl Into<String>,
         reason: impl Into<String>,
     ) {
-        let error = location.error(Severity::Degraded, field, reason);
-        self.errors.insert(error);
-    }
-
-    /// Reports that a whole listener is not served.
-    pub fn outage(
-        &mut self,
-        location: DiagnosticLocation<'_>,
-        field: impl Into<String>,
-        reason: impl Into<String>,
-    ) {
-        let error = location.error(Severity::Outage, field, reason);
+        let error = location.error(Severity::Error, field, reason);
         self.errors.insert(error);
     }
 
@@ -95,7 +84,7 @@ impl Diagnostics {
         field: impl Into<String>,
         reason: impl Into<String>,
     ) {
-        self.note_as(Severity::Notice, location, field, reason);
+        self.note_as(Severity::Warning, location, field, reason);
     }
 
     /// Warns, with the given severity, about configuration that is served as written but harms

@@ -56,15 +56,15 @@ impl ProblemSources {
     pub(crate) fn list(&self, errors: &ConfigErrors) -> Vec<Problem> {
         let unused = self.unused.iter().map(|unused| {
             let severity = if unused.is_decoded {
-                Severity::Notice
+                Severity::Warning
             } else {
-                Severity::Degraded
+                Severity::Error
             };
             problem(&unused.key, severity, "", unused.reason.as_str())
         });
         let ca_errors = self.ca_errors.iter().map(|(mesh, reason)| {
             let mesh = ResourceKey::of::<Mesh>("", mesh);
-            problem(&mesh, Severity::Degraded, "mtls", reason.as_str())
+            problem(&mesh, Severity::Error, "mtls", reason.as_str())
         });
         let shadowed = self.shadowed.iter().map(shadowed_gateway);
         let mut all: Vec<Problem> = unused
@@ -86,7 +86,7 @@ fn missing_mesh(proxy: &ProxyId) -> Problem {
     let mesh = ResourceKey::of::<Mesh>("", &proxy.mesh);
     Problem {
         proxy: proxy.to_string(),
-        ..problem(&mesh, Severity::Degraded, "", reason)
+        ..problem(&mesh, Severity::Error, "", reason)
     }
 }
 
@@ -94,9 +94,12 @@ fn shadowed_gateway(shadowed: &ShadowedGateway) -> Problem {
     let winner = &shadowed.shadowed_by.name;
     let (severity, cause) = if shadowed.is_tie {
         let cause = "selects the same gateways and is newer. Use different selectors, or merge the listeners into one MeshGateway";
-        (Severity::Outage, cause)
+        (Severity::Error, cause)
     } else {
-        (Severity::Notice, "selects the same gateways with more tags")
+        (
+            Severity::Warning,
+            "selects the same gateways with more tags",
+        )
     };
     let reason = format!("is shadowed by {winner}, which {cause}");
     Problem {
@@ -117,7 +120,7 @@ fn port_conflict(conflict: &PortConflict) -> Problem {
     );
     Problem {
         proxy: second.to_string(),
-        ..problem(gateway, Severity::Degraded, "listeners", reason)
+        ..problem(gateway, Severity::Error, "listeners", reason)
     }
 }
 

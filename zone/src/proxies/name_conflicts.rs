@@ -58,7 +58,7 @@ impl NameConflicts {
         // Degraded, because nothing serves requests at the rejected proxy's address.
         let problems = rejections
             .iter()
-            .map(|(id, (_, reason))| problem(&id.key(), Severity::Degraded, "", reason.as_str()));
+            .map(|(id, (_, reason))| problem(&id.key(), Severity::Error, "", reason.as_str()));
         problems.collect()
     }
 }
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(problem.reason, "name conflict");
         assert_eq!(
             problem.severity(),
-            Severity::Degraded,
+            Severity::Error,
             "`status --check` fails"
         );
         changes.changed().await.unwrap();

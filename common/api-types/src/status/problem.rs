@@ -157,7 +157,7 @@ impl From<wire::Problem> for ReportedProblem {
         };
         Self {
             // A severity that this version does not know is an error.
-            severity: if problem.severity == i32::from(wire::Severity::Notice) {
+            severity: if problem.severity == i32::from(wire::Severity::Warning) {
                 Severity::Warning
             } else {
                 Severity::Error

@@ -76,7 +76,7 @@ pub(crate) fn add(
             let reason = format!(
                 "this ingress is unreachable because no ingress in zone '{target_zone}' accepts tunnels: set the label torii.io/tunnel-port and an advertisedAddress on an ingress there"
             );
-            report.outage(location, "labels[\"torii.io/tunnel-target-zone\"]", reason);
+            report.error(location, "labels[\"torii.io/tunnel-target-zone\"]", reason);
             return;
         }
     }

@@ -78,7 +78,7 @@ pub(crate) fn report_removed(
             xds_name: "all resources",
             resource: &resource.key(),
         };
-        report.outage(location, field, reason);
+        report.error(location, field, reason);
     };
     let (resource, first_field) = (&first.resource, &first.field);
     let reason =

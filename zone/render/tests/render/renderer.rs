@@ -327,14 +327,14 @@ fn unready_and_missing_services_are_errors() {
         // Notes are reported once per listener.
         notes.collect::<BTreeSet<_>>()
     };
-    let missing = ("second".to_owned(), Severity::Outage);
+    let missing = ("second".to_owned(), Severity::Error);
     assert_eq!(severities(&mut fixture), [missing.clone()].into());
     fixture.put(
         "type: Dataplane
 name: a
 networking: {address: 127.0.1.1, inbound: [{port: 1, state: NotReady, tags: {kuma.io/service: a}}]}",
     );
-    let down = ("first".to_owned(), Severity::Outage);
+    let down = ("first".to_owned(), Severity::Error);
     assert_eq!(severities(&mut fixture), [down, missing].into());
 }
 
@@ -342,7 +342,7 @@ networking: {address: 127.0.1.1, inbound: [{port: 1, state: NotReady, tags: {kum
 fn error_locations(fixture: &mut Fixture) -> Vec<String> {
     let Rendered { errors, notes, .. } = fixture.render();
     let all = errors.iter().chain(&notes);
-    let errors = all.filter(|problem| problem.severity != Severity::Notice);
+    let errors = all.filter(|problem| problem.severity != Severity::Warning);
     let errors = errors.map(|error| format!("{} {}", error.resource.name, error.field));
     // The second route never has endpoints.
     let errors =

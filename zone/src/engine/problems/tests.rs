@@ -20,10 +20,7 @@ fn error(xds_resource: &str, severity: Severity) -> Diagnostic {
 #[test]
 fn error_shared_by_proxies_is_one_problem() {
     let mut errors = ConfigErrors::default();
-    let two_resources = vec![
-        error("one", Severity::Degraded),
-        error("two", Severity::Degraded),
-    ];
+    let two_resources = vec![error("one", Severity::Error), error("two", Severity::Error)];
     for name in ["a", "b", "c"] {
         assert!(errors.set(&id(name), two_resources.clone()));
         assert!(!errors.set(&id(name), two_resources.clone()));
@@ -50,7 +47,7 @@ fn error_shared_by_proxies_is_one_problem() {
 #[test]
 fn problems_are_sorted_by_severity() {
     let mut errors = ConfigErrors::default();
-    let all = [Severity::Notice, Severity::Degraded].map(|severity| error("one", severity));
+    let all = [Severity::Warning, Severity::Error].map(|severity| error("one", severity));
     errors.set(&id("a"), all.to_vec());
     let edge = |name: &str| ResourceKey::new("MeshGateway", "default", name);
     let sources = ProblemSources {
@@ -64,7 +61,7 @@ fn problems_are_sorted_by_severity() {
     };
     let list = sources.list(&errors);
     let severities: Vec<_> = list.iter().map(|problem| problem.severity()).collect();
-    let expected = [Severity::Outage, Severity::Degraded, Severity::Notice];
+    let expected = [Severity::Error, Severity::Error, Severity::Warning];
     assert_eq!(severities, expected);
     assert!(list[0].reason.starts_with("is shadowed by second"));
 }

@@ -48,7 +48,7 @@ pub(crate) fn failing_backends<'a>(
             service.service
         );
         let route = source.resource.key();
-        let error = problem(&route, Severity::Outage, &source.field, reason);
+        let error = problem(&route, Severity::Error, &source.field, reason);
         traffic_problem(proxies.into_iter(), error)
     });
     problems.collect()

@@ -180,8 +180,8 @@ impl DegradedService {
         let reason =
             format!("{address} of service {service} is {unhealthy_reason} ({share}): {fix}");
         let severity = match self.proxies_without_endpoints().next() {
-            Some(_) => Severity::Outage,
-            None => Severity::Notice,
+            Some(_) => Severity::Error,
+            None => Severity::Warning,
         };
         traffic_problem(self.failing.keys(), problem(resource, severity, "", reason))
     }

@@ -118,7 +118,7 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
             problem.other_proxies,
             problem.severity()
         ),
-        ("Dataplane", "shop-1", "default/gw-1", 1, Severity::Notice)
+        ("Dataplane", "shop-1", "default/gw-1", 1, Severity::Warning)
     );
     assert_eq!(
         problem.reason,
@@ -165,14 +165,14 @@ fn service_without_healthy_endpoints_is_outage() {
         let reported = problems(&tracker, &index);
         reported.iter().map(Problem::severity).collect::<Vec<_>>()
     };
-    assert_eq!(severities(), [Severity::Outage, Severity::Notice]);
+    assert_eq!(severities(), [Severity::Error, Severity::Warning]);
     // The sidecar of the other `shop` instance accepts connections, but its application does not.
     let sidecar = tracker.open(&id("shop-2"));
     sidecar.report(
         &[cluster("localhost:8080", &[("10.0.0.2", 8080, 0, 5)])],
         at(2),
     );
-    assert_eq!(severities(), [Severity::Outage, Severity::Outage]);
+    assert_eq!(severities(), [Severity::Error, Severity::Error]);
 }
 
 #[test]

@@ -164,15 +164,11 @@ impl Translator {
             }
         }
         for (field, reason) in errors {
-            if names.is_empty() {
-                report.outage(location, field, reason);
-            } else {
-                report.error(location, field, reason);
-            }
+            report.error(location, field, reason);
         }
         if names.is_empty() {
             let reason = "the listener is not served because it has no usable certificate";
-            report.outage(location, field, reason);
+            report.error(location, field, reason);
             return None;
         }
         if !covers_hostname(&hosts, &group.hostname) {
@@ -186,7 +182,7 @@ impl Translator {
                 "no certificate matches {}, so clients will reject the connection; certificate hostnames: {covered}",
                 group.hostname
             );
-            report.note_as(Severity::Degraded, location, field, reason);
+            report.note_as(Severity::Error, location, field, reason);
         }
         Some(DownstreamTls::Terminate(names))
     }
@@ -209,6 +205,6 @@ fn report_no_route(
     for (_, listener) in &group.listeners {
         let field = format!("conf.listeners[{}]", listener.index);
         let reason = "the listener is not served because it has no TCP route with a backend";
-        report.note_as(Severity::Outage, location, field, reason);
+        report.note_as(Severity::Error, location, field, reason);
     }
 }

@@ -108,7 +108,7 @@ impl ProxyTranslator {
                         xds_name: &listener.name,
                         resource: dataplane,
                     };
-                    report.outage(location, "networking.address", &reason);
+                    report.error(location, "networking.address", &reason);
                 }
                 Vec::new()
             }

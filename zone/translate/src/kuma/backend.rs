@@ -54,11 +54,11 @@ impl BackendPosition {
         report: &mut Diagnostics,
     ) {
         let (outcome, severity) = match self {
-            Self::Tcp(..) => ("connections sent to it are closed", Severity::Outage),
-            Self::Http(..) => ("requests sent to it fail with 503", Severity::Outage),
+            Self::Tcp(..) => ("connections sent to it are closed", Severity::Error),
+            Self::Http(..) => ("requests sent to it fail with 503", Severity::Error),
             Self::Mirror(..) => (
                 "mirrored requests are dropped, but the original requests are not affected",
-                Severity::Notice,
+                Severity::Warning,
             ),
         };
         let (category, cause) = match cause {

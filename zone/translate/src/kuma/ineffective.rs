@@ -17,7 +17,7 @@ use crate::kuma::policies;
 use crate::policy::{access_log, tracing};
 
 /// A warning, because another gateway may serve the route.
-const NO_EFFECT: (Category, Severity) = (Category::NoEffect, Severity::Notice);
+const NO_EFFECT: (Category, Severity) = (Category::NoEffect, Severity::Warning);
 
 /// Reports each policy that has no effect, ordered by kind and name. These are policies whose kind
 /// does not apply to builtin gateways, and policies that refer to a backend that the mesh does not

@@ -111,7 +111,7 @@ fn build_port<'a>(
                     resource: &gateway.key,
                 };
                 let field = format!("conf.listeners[{}].{field}", listener.index);
-                report.outage(location, field, reason);
+                report.error(location, field, reason);
             }
         }
     }

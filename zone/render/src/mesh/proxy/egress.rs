@@ -112,7 +112,7 @@ pub fn render_egress(
         }
         Err((field, reason)) => {
             snapshot = XdsSnapshot::new();
-            report.outage(location, field, reason);
+            report.error(location, field, reason);
         }
     }
     let secrets = referenced_secrets(&snapshot);

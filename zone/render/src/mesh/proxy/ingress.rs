@@ -58,7 +58,7 @@ pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> R
                 xds_name: &name,
                 resource: &view.proxy.id.key(),
             };
-            report.outage(location, field, reason);
+            report.error(location, field, reason);
         }
     }
     if !is_tunnel_initiator && !view.advertised {
@@ -69,7 +69,7 @@ pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> R
         let reason =
             "ZoneIngress is unreachable from other zones: set advertisedAddress and advertisedPort";
         report.note_as(
-            Severity::Degraded,
+            Severity::Error,
             location,
             "networking.advertisedAddress",
             reason,
