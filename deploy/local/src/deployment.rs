@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt as _;
-use torii_api_types::status::Status;
+use torii_api_types::status::{ProxyState, Status};
 
 use torii_agent::{EnvoyAdmin, SocketDir};
 use torii_client::RestClient;
@@ -151,6 +151,30 @@ impl Playground {
     /// Fails if the resources are rejected.
     pub async fn apply(&self, yaml: &str) -> Result<String, PlaygroundError> {
         self.torii(&["apply", "-f", "-"], yaml).await
+    }
+
+    /// Waits until every zone and proxy has the latest revision, and every gateway is connected.
+    /// Unlike `--wait`, it ignores errors such as a route without a backend.
+    ///
+    /// # Errors
+    /// Fails if that does not happen within a minute.
+    pub async fn wait_for_proxies(&self) -> Result<(), PlaygroundError> {
+        let written = self.status().await?;
+        let gateways = self.zones.iter().filter(|zone| zone.gateway.is_some());
+        let gateways = gateways.count();
+        let timeout = Duration::from_secs(60);
+        wait_until("all proxies have the latest revision", timeout, || async {
+            let status = self.status().await.map_err(|error| error.to_string())?;
+            let zones = || status.zones.iter().filter(|zone| zone.reports_proxies());
+            let proxies = || zones().flat_map(|zone| &zone.proxies);
+            let is_done = zones().all(|zone| zone.has_revision(written.epoch, written.revision))
+                && proxies().count() >= gateways
+                && proxies().all(|proxy| proxy.state == ProxyState::Acknowledged);
+            is_done
+                .then_some(())
+                .ok_or_else(|| format!("{:?}", status.zones))
+        })
+        .await
     }
 
     /// Runs `torii apply -f - --wait=60s` against the global control plane.

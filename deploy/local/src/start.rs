@@ -177,9 +177,14 @@ async fn apply_routes(
     observer.step("applying MeshGateway and MeshGatewayRoute");
     let file = playground.layout.file("gateway.yaml");
     write_private_file(&file, &format!("{}---\n{}", gateway(), route()))?;
-    playground
-        .torii(&["apply", "-f", &path_arg(&file), "--wait=60s"], "")
-        .await?;
+    let apply = ["apply", "-f", &path_arg(&file), "--wait=60s"];
+    if playground.zones.iter().all(|zone| zone.app.is_some()) {
+        playground.torii(&apply, "").await?;
+    } else {
+        // The route has no backend yet, so `--wait` would fail.
+        playground.torii(&apply[..3], "").await?;
+        playground.wait_for_proxies().await?;
+    }
     for zone in playground
         .zones
         .iter()

@@ -16,10 +16,10 @@ pub(super) async fn run_quick_start(envoy: &Path) {
     run_section(&mut runner, &help, "Start a proxy").await;
 
     runner
-        .run("torii apply -f deploy/examples/builtin-gateway/gateway.yaml --wait")
+        .run("torii apply -f deploy/examples/builtin-gateway/gateway.yaml")
         .await;
     // No route matches this host, so the gateway itself responds.
-    let request = "curl -s -o /dev/null -w '%{http_code}' http://127.0.0.21:8080/";
+    let request = "curl -s --retry 120 --retry-connrefused --retry-delay 1 -o /dev/null -w '%{http_code}' http://127.0.0.21:8080/";
     assert_eq!(runner.run(request).await, "404");
     runner.stop().await;
 }

@@ -30,7 +30,13 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     );
     let url = "http://books.example.com:8097/";
     let explain = ["explain", url, "--mesh", "books", "-o", "json"];
-    let explanation = playground.torii_in("east", &explain, "").await.unwrap();
+    // Requests failed until the tunnel was up, and `explain` fails until Envoy reports a success.
+    let explanation = wait_until("explain reports a working backend", DEADLINE, || async {
+        let explained = playground.torii_in("east", &explain, "").await;
+        explained.map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
     let west = playground.layout().zone_address(1);
     assert!(
         explanation.contains(&format!("\"{west}:9001\"")) && explanation.contains("\"hidden\""),

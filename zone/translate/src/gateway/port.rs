@@ -183,6 +183,9 @@ impl Translator {
                 group.hostname
             );
             report.note_as(Severity::Error, location, field, reason);
+        } else if !certificate::check_routes(port, group, &hosts, report) {
+            let reason = "no certificate matches a hostname of any route, so clients will reject the connection";
+            report.note_as(Severity::Error, location, field, reason);
         }
         Some(DownstreamTls::Terminate(names))
     }

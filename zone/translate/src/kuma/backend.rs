@@ -7,7 +7,7 @@ use torii_ir::name::UNRESOLVED_CLUSTER;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, Source, Target};
 use torii_mesh::{GatewayGroupView, MissingSecretPolicy, UpstreamView};
 use torii_proto::torii::status::v1::{Category, Severity};
-use torii_resource::tags::Tags;
+use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::{Kind as _, ResourceKey, kinds, policy};
 
 use crate::upstream::backend::{UpstreamKind, destination_info};
@@ -90,7 +90,7 @@ impl BackendPosition {
 #[derive(Clone, Debug)]
 pub(crate) enum UnusableBackend {
     NoEndpoints(NoEndpointsReason),
-    /// The sidecar of an endpoint denies the gateway, because of this TrafficPermission or because
+    /// The sidecar or egress of an endpoint denies the gateway, because of this TrafficPermission or because
     /// none applies.
     Denied(Option<ResourceKey>),
 }
@@ -106,10 +106,15 @@ impl UnusableBackend {
         if view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder {
             view.permissions().next()?;
         }
-        // Another zone may have permissions that this one does not know.
-        let endpoints = endpoints.endpoints.iter();
-        let mut local = endpoints
-            .filter(|endpoint| endpoint.source.resource.kind == kinds::Dataplane::DESCRIPTOR.name);
+        // Sidecars enforce permissions, and so does the egress for ExternalServices. Another zone may
+        // have permissions that this one does not know.
+        let mut local = endpoints.endpoints.iter().filter(|endpoint| {
+            let kind = endpoint.source.resource.kind;
+            let is_external = |service| view.upstreams.externals.contains_key(service);
+            kind == kinds::Dataplane::DESCRIPTOR.name
+                || kind == kinds::ZoneEgress::DESCRIPTOR.name
+                    && endpoint.tags.get(SERVICE).is_some_and(is_external)
+        });
         local.find_map(
             |endpoint| match policy::for_inbound(view.permissions(), &endpoint.tags) {
                 Some(permission) if policy::has_source(permission, &[&view.tags]) => None,

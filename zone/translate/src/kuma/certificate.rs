@@ -5,14 +5,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use torii_ir::{self as ir, SecretName};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, SecretName};
 use torii_mesh::{GatewayGroupView, MissingSecretPolicy, SecretData};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_proto::torii::status::v1::Severity;
+use torii_resource::hostname;
 
+use crate::kuma::listener::{ListenerGroup, ListenerPort};
 use crate::last_known_good;
-use crate::tls::{CertificateSource, ServerCertificate, secret_name};
+use crate::tls::{CertificateSource, ServerCertificate, covers_hostname, secret_name};
 
 /// A certificate that Envoy accepts.
 #[derive(Clone, Debug)]
@@ -161,6 +164,60 @@ impl CertificateCache {
 fn placeholder(name: &str) -> Certificate {
     let certificate = ServerCertificate::placeholder(&format!("of Secret {name}"));
     Certificate::new(&CertificateSource::Secret(name), certificate)
+}
+
+/// Reports the route hostnames on a wildcard listener that no certificate for `certified` hosts
+/// covers. Returns `false` if that leaves no route reachable.
+pub(crate) fn check_routes(
+    port: &ListenerPort<'_>,
+    group: &ListenerGroup<'_>,
+    certified: &[String],
+    report: &mut Diagnostics,
+) -> bool {
+    if !group.hostname.starts_with('*') {
+        return true;
+    }
+    // Groups are ordered by specificity, as Envoy matches them.
+    let is_served_here = |name: &String| {
+        let mut groups = port.groups.iter();
+        let serving = groups.find(|group| hostname::covers(&group.hostname, name));
+        serving.is_some_and(|serving| serving.hostname == group.hostname)
+    };
+    let (mut any_covered, mut any_uncovered) = (false, false);
+    for route in group
+        .listeners
+        .iter()
+        .flat_map(|(_, listener)| &listener.routes)
+    {
+        let names = route
+            .served()
+            .http()
+            .map_or(&[][..], |http| &http.hostnames);
+        any_covered |= names.is_empty();
+        for (index, name) in names.iter().enumerate() {
+            let name = hostname::normalize(name).filter(is_served_here);
+            let Some(name) = name.filter(|name| !covers_hostname(certified, name)) else {
+                any_covered = true;
+                continue;
+            };
+            any_uncovered = true;
+            let location = DiagnosticLocation {
+                xds_name: &port.name,
+                resource: &route.key,
+            };
+            let reason = format!(
+                "no certificate on port {} matches {name}, so clients will reject the connection: add the hostname to the certificate, or add a listener for it",
+                port.number
+            );
+            report.note_as(
+                Severity::Error,
+                location,
+                format!("conf.http.hostnames[{index}]"),
+                reason,
+            );
+        }
+    }
+    any_covered || !any_uncovered
 }
 
 /// Returns the certificate data sources of a listener.
