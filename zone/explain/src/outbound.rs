@@ -248,14 +248,24 @@ fn route_outcome(
         let pod = share
             .pod_protocol
             .map(|_| (outbound.address, outbound.port));
-        trace_endpoints(
+        let mut trace = trace_endpoints(
             (context, observed),
             &client,
             (share, pod),
             trace,
             protocol.is_http(),
             report,
-        )
+        );
+        let denial = (trace.gateway.as_ref())
+            .and_then(|gateway| context.cross_mesh_denial(gateway, query.request.host()));
+        if let Some(reason) = denial.filter(|_| trace.problem.is_none()) {
+            trace.gateway = None;
+            trace.problem = Some(BackendProblem {
+                status: Some(403),
+                ..BackendProblem::new(reason)
+            });
+        }
+        trace
     });
     OutboundOutcome::Sent {
         backends: backends.collect(),
@@ -323,8 +333,8 @@ fn trace_endpoints(
             "mesh {mesh} has no ready gateway with this service and a crossMesh listener with these tags"
         )),
         (Some(empty_reason), None) => Some(empty_reason.to_string()),
-        // Cross-mesh gateways accept all clients, and external services have no sidecar to enforce
-        // permissions.
+        // The caller checks the permission of a cross-mesh gateway, and external services have no
+        // sidecar to enforce one.
         (None, Some(_)) => None,
         (None, None) if info.kind == UpstreamKind::External => None,
         (None, None) => denial_reason(&context.view, &endpoints),

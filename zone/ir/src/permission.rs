@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use torii_resource::CompactMap;
+use torii_resource::tags::Tags;
 
 use crate::{Source, is_default};
 
@@ -13,6 +14,20 @@ pub struct AllowedClients {
     pub source: Source,
     /// A proxy must match one of these. Never empty.
     pub clients: Vec<ClientMatch>,
+}
+
+impl AllowedClients {
+    /// Returns whether a proxy of `mesh` is allowed. Its certificate has the tags of all `tag_sets`.
+    pub fn allows(&self, mesh: &str, tag_sets: &[&Tags]) -> bool {
+        let has_tag = |(key, value): (&str, &str)| {
+            let mut values = tag_sets.iter().filter_map(|tags| tags.get(key));
+            values.any(|own| own == value)
+        };
+        self.clients.iter().any(|client| {
+            client.mesh.as_ref().is_none_or(|expected| expected == mesh)
+                && client.tags.iter().all(has_tag)
+        })
+    }
 }
 
 /// Conditions on the identity in a proxy's certificate, all of which must hold.

@@ -36,6 +36,7 @@ use bytes::Bytes;
 
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_proto::torii::status::v1::ServedGateway;
+use torii_resource::policy::AnyPolicy;
 use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
 use crate::host_addresses::HostAddresses;
@@ -339,6 +340,12 @@ impl Index {
     pub fn mesh_gateways(&self, mesh: &str) -> impl Iterator<Item = &Arc<crate::Gateway>> {
         let mesh = self.meshes.get(mesh).into_iter();
         mesh.flat_map(|mesh| mesh.tables().gateways.iter())
+    }
+
+    /// Returns the policies of all kinds in a mesh.
+    pub fn policies(&self, mesh: &str) -> impl Iterator<Item = &Arc<dyn AnyPolicy>> {
+        let mesh = self.meshes.get(mesh).into_iter();
+        mesh.flat_map(|mesh| mesh.tables().policies.iter())
     }
 
     /// Returns the view of a zone ingress, or `None` if `id` is not an ingress of this zone.

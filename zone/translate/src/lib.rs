@@ -21,6 +21,7 @@ pub mod tls;
 pub mod upstream;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};
+pub use kuma::permission::allowed_by;
 
 #[cfg(test)]
 mod testing;

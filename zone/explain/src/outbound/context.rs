@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use torii_api_types::explain::{CrossMeshTrace, OutboundQuery};
 use torii_mesh::{Gateway, Index, ProxyId, SidecarView, UnresolvedReason};
-use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::hostname::{covers, normalize, specificity};
+use torii_resource::kinds::TrafficPermission;
+use torii_resource::policy::AnyPolicy;
+use torii_resource::tags::{SERVICE, Tags, ZONE};
 
 /// Error returned when an [`OutboundQuery`] does not refer to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,6 +32,8 @@ pub struct OutboundContext {
     pub kubernetes_address: Option<IpAddr>,
     /// The MeshGateways of the meshes that the sidecar's outbounds refer to.
     gateways: Vec<Arc<Gateway>>,
+    /// The policies of those meshes.
+    gateway_policies: Vec<Arc<dyn AnyPolicy>>,
 }
 
 impl OutboundContext {
@@ -48,9 +53,11 @@ impl OutboundContext {
             });
         };
         let meshes = view.outbound.iter().flat_map(|view| view.cross_mesh.keys());
-        let gateways = meshes.flat_map(|mesh| index.mesh_gateways(mesh));
+        let gateways = meshes.clone().flat_map(|mesh| index.mesh_gateways(mesh));
+        let policies = meshes.flat_map(|mesh| index.policies(mesh));
         Ok(Self {
             gateways: gateways.cloned().collect(),
+            gateway_policies: policies.cloned().collect(),
             unresolved: index.unresolved_reason(&id, &hostname(query)),
             kubernetes_address: index.kubernetes_address(&view.proxy, &hostname(query)),
             view,
@@ -81,6 +88,35 @@ impl OutboundContext {
                 port: u16::try_from(listener.port).ok()?,
                 zone: zone.to_owned(),
             })
+        })
+    }
+
+    /// Returns why the listener for `host` on the port of `target` denies the sidecar, if it does.
+    /// The tags of the gateway's proxies are taken from its selector.
+    pub(super) fn cross_mesh_denial(&self, target: &CrossMeshTrace, host: &str) -> Option<String> {
+        let mut gateways = self.gateways.iter();
+        let gateway =
+            gateways.find(|item| item.key.mesh == target.mesh && item.key.name == target.name)?;
+        let host = normalize(host).unwrap_or_default();
+        let (_, listener) = (gateway.listeners.iter())
+            .filter(|listener| listener.port == u32::from(target.port))
+            .filter_map(|listener| Some((normalize(&listener.hostname)?, listener)))
+            .filter(|(hostname, _)| covers(hostname, &host))
+            .min_by(|(a, _), (b, _)| specificity(a).cmp(&specificity(b)))?;
+        let layers = [gateway.selectors.first()?, &gateway.tags, &listener.tags];
+        let mut tags = Tags::from([(ZONE.to_owned(), target.zone.clone())]);
+        tags.extend(layers.into_iter().cloned().flatten());
+        let permissions = (self.gateway_policies.iter())
+            .filter(|policy| policy.key().mesh == target.mesh)
+            .filter_map(|policy| policy.downcast());
+        let permission = TrafficPermission::for_cross_mesh_listener(permissions, &tags)?;
+        let proxy = &self.view.proxy;
+        let allowed = torii_translate::allowed_by(permission);
+        (!allowed.allows(&proxy.id.mesh, &proxy.tag_sets())).then(|| {
+            format!(
+                "{} has no source that is this proxy: add one with kuma.io/mesh: {}",
+                permission.key, proxy.id.mesh
+            )
         })
     }
 }

@@ -261,3 +261,26 @@ fn cross_mesh_backend_names_listener_and_zone() {
         assert_eq!(found, expected, "{explanation:?}");
     }
 }
+
+#[test]
+fn cross_mesh_listener_denies_sidecar_that_its_permission_omits() {
+    for (source, status) in [
+        ("kuma.io/mesh: default, kuma.io/service: web", None),
+        ("kuma.io/mesh: '*'", None),
+        ("kuma.io/service: plain", None),
+        ("kuma.io/mesh: default, kuma.io/service: plain", Some(403)),
+        ("kuma.io/mesh: beta", Some(403)),
+    ] {
+        let permission = format!(
+            "{{type: TrafficPermission, mesh: beta, name: p, sources: [{{match: {{{source}}}}}], \
+             destinations: [{{match: {{kuma.io/service: xgw}}}}]}}"
+        );
+        let explanation = explain_url(&index(&[&permission]), "web", "http://default.mesh:9080");
+        let problem = backends_of(&explanation)[0].problem.as_ref();
+        assert_eq!(
+            problem.and_then(|problem| problem.status),
+            status,
+            "{source}"
+        );
+    }
+}

@@ -3,10 +3,10 @@
 use torii_ir::{AllowedClients, ClientMatch, ResourceRef};
 use torii_mesh::{GatewayGroupView, ListenerView};
 use torii_resource::kinds::TrafficPermission;
+use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, MESH};
 
-/// Returns the clients that may use a listener, or `None` if it is not restricted. A source without
-/// `kuma.io/mesh` refers to the gateway's own mesh.
+/// Returns the clients that may use a listener, or `None` if it is not restricted.
 pub(crate) fn allowed_clients(
     view: &GatewayGroupView,
     listener: &ListenerView,
@@ -14,8 +14,12 @@ pub(crate) fn allowed_clients(
     if !listener.spec.cross_mesh {
         return None;
     }
-    let permission =
-        TrafficPermission::for_cross_mesh_listener(view.permissions(), &listener.tags)?;
+    TrafficPermission::for_cross_mesh_listener(view.permissions(), &listener.tags).map(allowed_by)
+}
+
+/// Translates the permission of a cross-mesh listener. A source without `kuma.io/mesh` refers to the
+/// permission's own mesh.
+pub fn allowed_by(permission: &Policy<TrafficPermission>) -> AllowedClients {
     let clients = permission.spec.sources.iter().map(|selector| {
         let mesh = selector.r#match.get(MESH).unwrap_or(&permission.key.mesh);
         let tags = selector.r#match.iter();
@@ -26,8 +30,8 @@ pub(crate) fn allowed_clients(
                 .collect(),
         }
     });
-    Some(AllowedClients {
+    AllowedClients {
         source: ResourceRef::from_key::<TrafficPermission>(&permission.key).field("sources"),
         clients: clients.collect(),
-    })
+    }
 }
