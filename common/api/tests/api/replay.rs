@@ -147,11 +147,14 @@ fn compare(context: &str, recorded: &Value, actual: &Value) {
         }
     } else {
         let mut actual = without_timestamps(actual);
-        let no_effect = |warning: &Value| warning.as_str().unwrap().contains("no effect on Torii");
+        // Only Torii warns about kinds that it does not render, and about skipped routes.
+        let is_torii_only = |warning: &Value| {
+            let warning = warning.as_str().unwrap();
+            warning.contains("no effect on Torii") || warning.contains("the route is skipped for")
+        };
         if let Some(warnings) = actual["warnings"].as_array()
-            && warnings.iter().all(no_effect)
+            && warnings.iter().all(is_torii_only)
         {
-            // Kuma renders these kinds, but Torii only stores them and warns about that.
             actual.as_object_mut().unwrap().remove("warnings");
         }
         assert_eq!(without_timestamps(recorded), actual, "{context}");

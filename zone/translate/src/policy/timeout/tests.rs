@@ -221,6 +221,7 @@ fn source_names_policy_and_field_that_set_each_timeout() {
     };
     assert_eq!(sources(&confs, Protocol::Http), http);
     let grpc = Each {
+        request: source("p0 conf.grpc.maxStreamDuration"),
         stream_idle: source("p0 conf.grpc.streamIdleTimeout"),
         max_stream: source("p0 conf.grpc.maxStreamDuration"),
         ..http
