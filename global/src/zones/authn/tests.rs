@@ -191,13 +191,9 @@ fn error_for_invalid_token_does_not_depend_on_zone_name() {
         .unwrap_err();
         rejection.status().message().to_owned()
     };
-    let expected = error_message("east", None);
-    assert!(!expected.contains("east"));
-    for (zone, authorization) in [
-        ("nowhere", None),
-        ("east", Some("x")),
-        ("x", Some(&*forged)),
-    ] {
-        assert_eq!(error_message(zone, authorization), expected);
+    for authorization in [None, Some("x"), Some(&*forged)] {
+        let expected = error_message("east", authorization);
+        assert!(!expected.contains("east"));
+        assert_eq!(error_message("nowhere", authorization), expected);
     }
 }
