@@ -116,7 +116,8 @@ fn token_verification_cost_is_linear() {
         length: 3800,
         peak_per_byte: 256,
         allocated_per_byte: 512,
-        max_error_bytes: 1024,
+        // Three errors, each with its log message and its message for the client.
+        max_error_bytes: 2048,
         measure_time: true,
     };
     bounds.assert_linear("tokens", TOKENS, |text| {
