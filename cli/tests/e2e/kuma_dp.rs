@@ -35,23 +35,24 @@ async fn start_playground() -> Playground {
     playground
 }
 
-/// Issues a token for the recorded proxy.
-async fn issue_token(playground: &Playground) -> String {
-    let token = playground
-        .torii_in(
-            ZONE,
-            &[
-                "generate",
-                "dataplane-token",
-                "--name",
-                PROXY,
-                "--tag",
-                "kuma.io/service=edge-gateway",
-            ],
-            "",
-        )
-        .await
-        .unwrap();
+/// Issues a token for the recorded proxy as `kumactl` would: with its name and tags, but without a
+/// proxy type.
+async fn issue_token(recording: &[Value], playground: &Playground) -> String {
+    let dataplane = recorded_dataplane(recording, playground);
+    let dataplane: Value = serde_json::from_str(&dataplane).unwrap();
+    let tags = &dataplane["networking"]["gateway"]["tags"];
+    let tags = tags.as_object().unwrap().iter();
+    let tags = tags.map(|(tag, value)| format!("{tag}={}", value.as_str().unwrap()));
+    let tags = tags.collect::<Vec<_>>().join(",");
+    let generate = [
+        "generate",
+        "dataplane-token",
+        "--name",
+        PROXY,
+        "--tag",
+        &tags,
+    ];
+    let token = playground.torii_in(ZONE, &generate, "").await.unwrap();
     token.trim().to_owned()
 }
 

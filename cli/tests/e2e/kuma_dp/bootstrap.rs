@@ -99,7 +99,7 @@ async fn bootstrap_matches_fixture() {
 
 async fn check_bootstrap(recording: &[Value], envoy: Option<&Path>) {
     let playground = start_playground().await;
-    let token = issue_token(&playground).await;
+    let token = issue_token(recording, &playground).await;
     let (response, document) = fetch_bootstrap(recording, &playground, &token).await;
     let recorded: Value =
         serde_json::from_str(text(recorded_exchange(recording), "response_body_raw")).unwrap();
@@ -181,7 +181,7 @@ async fn bootstrap_errors_for_fixture_use_status_codes_that_kuma_dp_expects() {
 
 async fn check_errors(recording: &[Value]) {
     let playground = start_playground().await;
-    let token = issue_token(&playground).await;
+    let token = issue_token(recording, &playground).await;
     let zone = xds_port_client(&playground);
     let json = [
         ("accept", "application/json"),

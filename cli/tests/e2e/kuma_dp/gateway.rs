@@ -47,7 +47,7 @@ async fn envoy_with_fixture_bootstrap_serves_route_updates() {
 async fn check_gateway(recording: &[Value]) {
     let envoy = torii_testing::envoy();
     let playground = start_playground().await;
-    let token = issue_token(&playground).await;
+    let token = issue_token(recording, &playground).await;
     let (_, document) = fetch_bootstrap(recording, &playground, &token).await;
     assert_eq!(document["dynamicResources"]["adsConfig"]["apiType"], "GRPC");
     let mut envoy_process = start_envoy(&envoy, &playground, PROXY, &document);

@@ -318,7 +318,7 @@ async fn fixture_envoy_gets_expected_responses_on_start_update_and_reconnect() {
 
 async fn check_ads(recording: &[Value], reconnect: &[Value]) {
     let playground = start_playground().await;
-    let token = issue_token(&playground).await;
+    let token = issue_token(recording, &playground).await;
     let channel = connect(&playground).await;
     let recorded = recorded_requests(recording, &playground, recording);
     let mut stream = AdsStream::open(&channel, &token, recorded[0].clone()).await;
