@@ -25,7 +25,7 @@ Examples:
   torii status --context east  show the view of zone east
   torii status --watch         print the status again whenever it changes
   torii status --check         for scripts: exit with 3 if there is an error
-  torii status -m shop --check consider only the mesh shop
+  torii status -m shop         consider only the mesh shop
 
 Problems are listed below the tables. An error means that something declared is not in effect, or that its state is
 unknown. A warning means that everything is still served. A disconnected proxy stays listed until it reconnects or you

@@ -6,6 +6,10 @@ selectors:
 - match:
     kuma.io/service: '*'
     version: '*'
+# `torii status` warns if a selector names a builtin gateway.
+- match:
+    kuma.io/service: edge-gateway
+    version: '*'
 conf:
   host: '{{.version}}.{{.service}}.mesh'
   port: '80'

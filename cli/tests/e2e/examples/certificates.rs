@@ -13,6 +13,7 @@ use super::runner::ExampleRunner;
 use super::tls::Connection;
 use super::{start_playground, stop_playground};
 use crate::DEADLINE;
+use crate::wait_status::expect_exit_code;
 
 const SHOP: &str = "shop.example.com";
 const BLOG: &str = "blog.example.com";
@@ -99,7 +100,9 @@ async fn check_invalid_certificate_keeps_last_known_good(
     let text = std::fs::read_to_string(file).unwrap();
     let changed = text.replace("value: /\n", "value: /new\n");
     assert_ne!(changed, text);
-    playground.apply_and_wait(&changed).await.unwrap();
+    // The written certificate of one listener is still not in effect.
+    let stderr = expect_exit_code(3, playground.apply_and_wait(&changed).await);
+    assert!(stderr.contains("last known good"), "{stderr}");
     for host in [SHOP, BLOG] {
         let mut connection = Connection::open(gateway, host).await.unwrap();
         let error = connection.send_request().await.unwrap_err();

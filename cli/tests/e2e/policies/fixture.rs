@@ -103,8 +103,11 @@ impl PolicyFixture {
         self.apply(&modified_example(policy, replacements)).await;
     }
 
+    /// Applies resources and waits until Envoy has them. `--wait` would also fail for the missing and
+    /// failing backends that the tests need.
     pub(super) async fn apply(&self, yaml: &str) {
-        self.playground.apply_and_wait(yaml).await.unwrap();
+        self.playground.apply(yaml).await.unwrap();
+        self.playground.wait_for_proxies().await.unwrap();
     }
 
     pub(super) async fn delete(&self, kind: &str, name: &str) {

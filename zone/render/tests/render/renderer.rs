@@ -396,7 +396,7 @@ fn whatever_patches_remove_is_reported() {
     let template = |conf: &str| {
         let mut fixture = Fixture::new();
         fixture.put(&format!(
-            "{{type: ProxyTemplate, name: all, selectors: [{{match: {{kuma.io/service: '*'}}}}], conf: {conf}}}"
+            "type: ProxyTemplate\nname: all\nselectors: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
         ));
         error_locations(&mut fixture)
     };
@@ -413,12 +413,12 @@ fn whatever_patches_remove_is_reported() {
 #[test]
 fn backend_that_denies_gateway_is_reported_until_it_is_allowed() {
     let mut fixture = Fixture::new();
-    fixture.put("{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}");
+    fixture.put("type: Mesh\nname: default\nmtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}");
     let mut errors = |source: Option<&str>| {
         if let Some(source) = source {
             fixture.put(&format!(
-                "{{type: TrafficPermission, name: to-a, sources: [{{match: {{kuma.io/service: {source}}}}}], \
-                 destinations: [{{match: {{kuma.io/service: a}}}}]}}"
+                "type: TrafficPermission\nname: to-a\nsources: [{{match: {{kuma.io/service: {source}}}}}]\n\
+                 destinations: [{{match: {{kuma.io/service: a}}}}]"
             ));
         }
         let mut errors = error_locations(&mut fixture);
@@ -430,4 +430,29 @@ fn backend_that_denies_gateway_is_reported_until_it_is_allowed() {
     assert_eq!(errors(None), [backend]);
     assert_eq!(errors(Some("other")), [backend, "to-a sources"]);
     assert_eq!(errors(Some("gw")), [""; 0]);
+}
+
+#[test]
+fn route_hostname_that_no_certificate_covers_is_reported() {
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls");
+    let pem = ["prime256v1.crt", "prime256v1.key"]
+        .map(|name| std::fs::read_to_string(format!("{dir}/{name}")).unwrap());
+    let mut fixture = Fixture::new();
+    fixture.put(&format!(
+        "type: MeshGateway\nname: gw\nselectors: [{{match: {{kuma.io/service: gw}}}}]\nconf: {{listeners: [{{port: 443, \
+         protocol: HTTPS, tls: {{mode: TERMINATE, certificates: [{{inlineString: {:?}}}]}}}}]}}",
+        pem.concat()
+    ));
+    assert_eq!(error_locations(&mut fixture), [""; 0]);
+    fixture.put(
+        "type: MeshGatewayRoute\nname: first\nselectors: [{match: {kuma.io/service: gw}}]\nconf: {http: {hostnames: [uncertified.test], \
+         rules: [{matches: [{path: {match: PREFIX, value: /}}], backends: [{destination: {kuma.io/service: a}}]}]}}",
+    );
+    assert_eq!(
+        error_locations(&mut fixture),
+        [
+            "first conf.http.hostnames[0]",
+            "gw conf.listeners[0].tls.certificates"
+        ]
+    );
 }

@@ -130,7 +130,7 @@ fn ignored_inbound_is_not_indexed() {
 }
 
 #[test]
-fn external_service_and_permission_affect_gateways_routing_to_it() {
+fn external_service_affects_its_users_and_permission_affects_whole_mesh() {
     let mut index = base_index();
     let external = "{type: ExternalService, name: x, tags: {kuma.io/service: green}, networking: {address: 'a.host:80'}}";
     assert_eq!(affected_gateways(&mut index, external), ["b"]);
@@ -142,7 +142,8 @@ fn external_service_and_permission_affect_gateways_routing_to_it() {
 
     let permission = "{type: TrafficPermission, name: p, sources: [{match: {kuma.io/service: a}}], destinations: [{match: \
                       {kuma.io/service: '*'}}]}";
-    assert_eq!(affected_gateways(&mut index, permission), ["b"]);
+    // With mTLS, every gateway checks whether its backends deny it.
+    assert_eq!(affected_gateways(&mut index, permission), ["a", "b"]);
     assert!(!permitted(&index));
 }
 
