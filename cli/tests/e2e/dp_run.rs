@@ -216,6 +216,16 @@ async fn running_gateway_follows_zone_that_lost_its_disk() {
     zone.control_plane.start().await.unwrap();
     playground.wait_zone_ready(ZONE).await.unwrap();
     assert_ne!(read_ca(), old_ca);
+    // The gateway's token was signed with a key that the zone has lost.
+    let dataplane = layout.file("gateway-east.yaml").display().to_string();
+    let generate = [
+        "generate",
+        "dataplane-token",
+        "--dataplane-file",
+        &dataplane,
+    ];
+    let token = playground.torii(&generate, "").await.unwrap();
+    std::fs::write(layout.file("gateway-east.token"), token).unwrap();
 
     let change = route_with_header("x-change", "new CA");
     playground.apply(&change).await.unwrap();

@@ -10,7 +10,7 @@ use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Dataplane, Zone, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
 
-use crate::output::status::{proxy_state, zone_state};
+use crate::output::status::{product_version, proxy_state, zone_state};
 
 use super::KindResources;
 use super::columns::{LIVE, advertised_address, zone_of};
@@ -73,7 +73,7 @@ async fn add_to_zones(
             .filter(|service| service.zones.contains(&zone.name));
         resource[LIVE] = json!({
             "state": zone_state(zone).0,
-            "version": zone.version,
+            "version": product_version(&zone.version),
             "kind": zone.kind,
             "node": zone.node,
             "services": services.count().to_string(),

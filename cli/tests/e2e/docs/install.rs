@@ -34,7 +34,10 @@ async fn vm_guide_serves_request_across_zones() {
         ),
         ("dataplanes", "west sidecar acknowledged orders 10.2.0.30"),
         ("zoneingresses", "west acknowledged 10.2.0.20:10001 1 1."),
-        ("zones", "east connected"),
+        (
+            "zones",
+            concat!("east connected ", env!("CARGO_PKG_VERSION")),
+        ),
         ("zones", " 1 10.2.0.20:10001"),
         ("services", "default orders internal west 1/1"),
     ] {
