@@ -19,7 +19,7 @@ use super::exclusions::exclusion_flags;
 use super::opt_in::{
     InjectionSource, bypass_warning, injection_source, rejection_reason, unsupported_reason,
 };
-use super::probes::{RewrittenProbes, rewrite_probes};
+use super::probes::{RewrittenProbes, keep_probes, rewrite_probes};
 use crate::gateway_instance::resolve_mesh;
 use crate::pods::{SIDECAR, StringMap, parse_bool};
 use crate::proxy::{
@@ -127,8 +127,10 @@ impl SidecarInjector<'_> {
         let mut containers = pod["spec"]["containers"].clone();
         let mut init_containers = pod["spec"]["initContainers"].clone();
         // Inbound traffic to a gateway is not redirected, so its probes need no rewrite.
-        let probes = if is_gateway || !should_rewrite_probes {
+        let probes = if is_gateway {
             RewrittenProbes::default()
+        } else if !should_rewrite_probes {
+            keep_probes([&containers, &init_containers])
         } else {
             rewrite_probes([&mut containers, &mut init_containers])
         };

@@ -107,3 +107,16 @@ fn forwarded_probe(probe: &Value, ports: &Value) -> Result<Option<String>, &'sta
     }
     Ok(Some(forwarded))
 }
+
+/// Leaves the probes unchanged, as `kuma.io/virtual-probes: disabled` requests, and warns if any of
+/// them goes through the sidecar.
+pub(super) fn keep_probes(lists: [&Value; 2]) -> RewrittenProbes {
+    let has_probes =
+        rewrite_probes(lists.map(Value::clone).each_mut()) != RewrittenProbes::default();
+    let warning = "kuma.io/virtual-probes is disabled, so probes go through the sidecar and fail in a mesh with STRICT mTLS. \
+        Remove the annotation, or list their ports in traffic.kuma.io/exclude-inbound-ports";
+    RewrittenProbes {
+        allowed: Vec::new(),
+        warnings: Vec::from_iter(has_probes.then(|| warning.to_owned())),
+    }
+}

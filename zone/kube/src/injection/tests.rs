@@ -160,6 +160,18 @@ fn hooks_are_rewritten_and_unsupported_probes_warn() {
 }
 
 #[test]
+fn disabled_probe_rewrite_warns_about_strict_mtls() {
+    let (pod, warnings) = patched(&pod(|pod| {
+        pod["metadata"]["annotations"] = json!({ "kuma.io/virtual-probes": "disabled" });
+    }));
+    assert_eq!(
+        pod["spec"]["containers"][0]["livenessProbe"]["httpGet"]["port"],
+        8080
+    );
+    assert!(warnings.concat().contains("STRICT mTLS"), "{warnings:?}");
+}
+
+#[test]
 fn tcp_probes_are_rewritten() {
     let (pod, warnings) = patched(&pod(|pod| {
         let web = &mut pod["spec"]["containers"][0];

@@ -12,7 +12,7 @@ const PORTS: &str = "redirectPortInbound: 15006, redirectPortOutbound: 15001";
 
 fn dataplane(role: &str, ports: &str) -> String {
     format!(
-        "{{type: Dataplane, name: web, networking: {{address: 10.0.0.1, {role}, transparentProxying: {{{ports}}}}}}}"
+        "type: Dataplane\nname: web\nnetworking: {{address: 10.0.0.1, {role}, transparentProxying: {{{ports}}}}}"
     )
 }
 
