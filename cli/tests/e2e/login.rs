@@ -112,6 +112,7 @@ async fn zone_contexts_come_from_global_and_work_without_it_but_only_in_their_zo
     playground.global(0).unwrap().kill9().await;
     let east = &playground.zone("east").unwrap().control_plane;
     east.restart().await.unwrap();
+    playground.wait_zone_ready("east").await.unwrap();
     for zone in ["east", "west"] {
         let get = ["get", "dataplanes", "--context", zone];
         let dataplanes = laptop(&get).await.unwrap();
