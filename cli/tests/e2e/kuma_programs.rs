@@ -13,6 +13,8 @@ use crate::sidecar_host::{
 };
 use crate::transparent_proxy::{as_proxy_user, curl, run_command};
 
+/// Second address of the host, for a gateway that the sidecar connects to.
+const GATEWAY_IP: &str = "10.77.0.3";
 /// REST API of the Kuma zone.
 const KUMA_API: &str = "http://127.0.0.1:6681";
 
@@ -30,6 +32,9 @@ fn install_kuma_rules(host: &SidecarHost) {
         "--kuma-dp-user=daemon",
         "--redirect-dns",
     ]);
+    // Kuma redirects the proxy's connections to local addresses other than 127.0.0.1, such as the zone's.
+    kumactl.arg("--exclude-outbound-ports=5678");
+    kumactl.arg(format!("--exclude-outbound-ips={GATEWAY_IP}"));
     kumactl.env("HOME", host.file("home"));
     run_command(kumactl).unwrap();
 }
@@ -88,7 +93,7 @@ async fn sidecar_closes_undeclared_ports_and_serves_ipv6() {
         async |host| {
             install_kuma_rules(host);
             host.start("vault", kuma_dp(host, "vault", VAULT).await);
-            host.check_sidecar().await;
+            host.check_sidecar(&DECLARED).await;
         },
     )
     .await;
@@ -104,7 +109,7 @@ async fn transparent_proxy_flag_replaces_dataplane_ports() {
             let mut agent = kuma_dp(host, "vault", &VAULT.replace(REDIRECTION, "")).await;
             agent.arg("--transparent-proxy");
             host.start("vault", agent);
-            host.check_sidecar().await;
+            host.check_sidecar(&DECLARED).await;
         },
     )
     .await;
@@ -125,7 +130,8 @@ async fn kuma_zone_passes_same_sidecar_checks() {
         ]);
         agent.arg(host.file("kuma-cp/kuma-cp.crt"));
         host.start("vault", agent);
-        host.check_sidecar().await;
+        // Kuma applies an inbound only to the Dataplane's address.
+        host.check_sidecar(&DECLARED[..1]).await;
     })
     .await;
 }
@@ -191,10 +197,20 @@ async fn gateway_connects_to_zone_by_hostname() {
 async fn cross_mesh_listeners_are_reachable_by_names_of_both_products() {
     with_kuma("cross_mesh_listeners_are_reachable_by_names_of_both_products", async |host| {
         let mesh = "{type: Mesh, name: shop, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
-        // The listeners have the same tags.
-        let listeners = "{port: 8081, protocol: HTTP, crossMesh: true, hostname: shop.mesh}, {port: 8082, protocol: HTTP, crossMesh: true}";
-        host.playground.apply_and_wait(mesh).await.unwrap();
-        host.playground.apply(&gateway_resources("shop", listeners)).await.unwrap();
+        let listeners = |first: &str, second: &str| {
+            let listeners = format!(
+                "{{port: 8081, protocol: HTTP, crossMesh: true, tags: {{{first}}}, hostname: shop.mesh}}, \
+                 {{port: 8082, protocol: HTTP, crossMesh: true, tags: {{{second}}}}}"
+            );
+            gateway_resources("shop", &listeners)
+        };
+        host.playground.apply(mesh).await.unwrap();
+        // Listeners with the same tags share their traffic, as in Kuma. The warning has the fix.
+        let (file, context) = (host.file("gateway.yaml"), host.playground.layout().global_context());
+        std::fs::write(&file, listeners("", "")).unwrap();
+        let output = shell(&format!("TORII_CONFIG={context:?} $TORII apply -f {file:?}"));
+        assert!(output.contains("such as port: \"8082\""), "{output}");
+        host.playground.apply(&listeners("port: '8081'", "port: '8082'")).await.unwrap();
         start_kuma_zone(host).await;
         let kuma_name = wait_until("the Kuma zone has the MeshGateway", DEADLINE, || async {
             let response = curl(&format!("{KUMA_API}/meshes/shop/meshgateways"));
@@ -205,7 +221,9 @@ async fn cross_mesh_listeners_are_reachable_by_names_of_both_products() {
         assert!(kuma_name.starts_with("gw-"), "{kuma_name}");
 
         install_kuma_rules(host);
-        host.start_torii_agent("gateway", &gateway_dataplane("shop", 1)).await;
+        shell(&format!("ip address add {GATEWAY_IP} dev eth0"));
+        let gateway = gateway_dataplane("shop", 1).replace("127.0.0.1", GATEWAY_IP);
+        host.start_torii_agent("gateway", &gateway).await;
         host.start("vault", kuma_dp(host, "vault", VAULT).await);
         let urls = [
             "http://shop.mesh:8081/",

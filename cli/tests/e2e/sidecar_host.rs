@@ -169,11 +169,12 @@ impl SidecarHost {
 
     /// Checks the traffic of a host whose rules are installed and whose sidecar is [`VAULT`]: mesh
     /// clients and outbound connections work in both IP families, and the neighbor reaches the
-    /// host only in PERMISSIVE mode.
-    pub(crate) async fn check_sidecar(&self) {
+    /// `declared` URLs and the undeclared port only in PERMISSIVE mode.
+    pub(crate) async fn check_sidecar(&self, declared: &[&str]) {
+        let protected = [declared, &UNDECLARED].concat();
         wait_for_response(curl, &["http://vault.mesh/"], "secret").await;
         wait_for_response(curl, &OUTSIDE, "outside").await;
-        assert_closed(&[DECLARED, UNDECLARED].concat());
+        assert_closed(&protected);
         assert_closed(&["https://10.77.0.1:7001/", "https://10.77.0.1:7009/"]);
 
         self.set_mtls_mode("PERMISSIVE").await;
@@ -182,12 +183,7 @@ impl SidecarHost {
         wait_for_response(curl, &["http://vault.mesh/"], "secret").await;
 
         self.set_mtls_mode("STRICT").await;
-        wait_for_response(
-            curl_from_neighbor,
-            &[DECLARED, UNDECLARED].concat(),
-            "curl: (",
-        )
-        .await;
+        wait_for_response(curl_from_neighbor, &protected, "curl: (").await;
         wait_for_response(curl, &["http://vault.mesh/"], "secret").await;
     }
 }
