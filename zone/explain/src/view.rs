@@ -87,8 +87,10 @@ pub fn explain_observed(
     // A proxy without a usable address has no listeners.
     let mut diagnostics = observed.diagnostics.iter();
     let dataplane = view.proxy.id.key();
-    if let Some(outage) = diagnostics.find(|item| item.is_outage() && item.resource == dataplane) {
-        let reason = format!("{dataplane}: {}: {}", outage.field, outage.reason);
+    if let Some(error) =
+        diagnostics.find(|item| item.resource == dataplane && item.field == "networking.address")
+    {
+        let reason = format!("{dataplane}: {}: {}", error.field, error.reason);
         explanation.outcome = RequestOutcome::NotServed { reason };
     }
     let errors = translation.errors.iter().filter(|error| {

@@ -1,5 +1,6 @@
 //! Sends real requests through a route of a gateway, and describes what a client gets.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -22,8 +23,17 @@ pub(crate) struct Probe {
     /// `None` if all proxies of the gateway were stopped.
     pub(crate) proxy: Option<Proxy>,
     pub(crate) outcome: Outcome,
-    /// The last failure, for reports.
-    pub(crate) detail: String,
+    /// The distinct reasons why requests failed.
+    pub(crate) failures: BTreeSet<String>,
+}
+
+impl Probe {
+    /// Returns whether a timeout may explain the outcome. A busy host causes timeouts too.
+    pub(crate) fn timed_out(&self) -> bool {
+        let is_timeout = |text: &String| text.contains("timeout") || text.contains("timed out");
+        matches!(self.outcome, Outcome::Failed | Outcome::PartlyServed)
+            && self.failures.iter().any(is_timeout)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,21 +78,21 @@ impl Client {
         Self(builder.build().unwrap())
     }
 
-    /// Returns the outcome of requests for a route, and the last failure.
+    /// Returns the outcome of requests for a route, and why requests failed.
     pub(crate) async fn probe(
         &self,
         id: RouteId,
         route: &Route,
         certificate: Option<&[u8]>,
-    ) -> (Outcome, String) {
-        let (mut replies, mut detail) = (Vec::new(), String::new());
+    ) -> (Outcome, BTreeSet<String>) {
+        let (mut replies, mut failures) = (Vec::new(), BTreeSet::new());
         // Envoy picks backends and endpoints at random, so a working one can need many attempts.
         let attempts = if route.backends.len() > 1 { 32 } else { 8 };
         for count in [2, attempts] {
             for result in join_all((0..count).map(|_| self.get(id))).await {
                 match result {
                     Ok(reply) => replies.push(reply),
-                    Err(failure) => detail = failure,
+                    Err(failure) => failures.extend([failure]),
                 }
             }
             if all_responded(route, &replies) {
@@ -108,7 +118,7 @@ impl Client {
         } else {
             Outcome::PartlyServed
         };
-        (outcome, detail)
+        (outcome, failures)
     }
 
     async fn get(&self, route: RouteId) -> Result<Reply, String> {
@@ -120,7 +130,7 @@ impl Client {
         let certificate = tls.and_then(TlsInfo::peer_certificate).map(<[u8]>::to_vec);
         let body = response.text().await.map_err(root_cause)?;
         if !status.is_success() {
-            return Err(format!("{status} {body:.80}"));
+            return Err(format!("{status} {body}"));
         }
         Ok(Reply {
             service: body,

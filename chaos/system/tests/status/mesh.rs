@@ -131,15 +131,15 @@ impl<'a> TestMesh<'a> {
             let spec = &self.state.routes[&route];
             let secret = self.secrets[route.gateway].as_ref();
             let certificate = secret.map(|issued| &*issued.leaf);
-            let (outcome, detail) = match proxy {
+            let (outcome, failures) = match proxy {
                 Some(proxy) => self.clients[&proxy].probe(route, spec, certificate).await,
-                None => (Outcome::Failed, "no proxy is running".to_owned()),
+                None => (Outcome::Failed, ["no proxy is running".to_owned()].into()),
             };
             Probe {
                 route,
                 proxy,
                 outcome,
-                detail,
+                failures,
             }
         });
         join_all(probes).await

@@ -267,6 +267,15 @@ impl Deployment {
             .map(|id| id.protocol)
     }
 
+    /// Returns whether a fault makes requests time out.
+    pub(crate) fn has_hanging_process(&self) -> bool {
+        self.apps.values().any(|state| *state == AppState::Hanging)
+            || self
+                .proxies
+                .values()
+                .any(|state| *state == ProxyState::Frozen)
+    }
+
     /// Returns whether an application or a sidecar of `service` has a fault.
     pub(crate) fn has_faulty_instance(&self, service: Service) -> bool {
         let mut instances = App::ALL.iter().filter(|app| app.service == service);

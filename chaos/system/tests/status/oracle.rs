@@ -71,7 +71,11 @@ impl Change<'_> {
     /// gateways that the change affects work, whatever is broken elsewhere.
     pub(crate) fn expected(&self) -> Expected {
         let probes = || self.immediately.iter().chain(self.settled);
-        if probes().any(|probe| self.must_report(probe)) {
+        let certain = self.immediately.iter().filter(|probe| !probe.timed_out());
+        if certain
+            .chain(self.settled)
+            .any(|probe| self.must_report(probe))
+        {
             return Expected::Red;
         }
         let may_report = |probe: &Probe| {

@@ -122,16 +122,7 @@ async fn run_step(
     };
     let timeout = Duration::from_secs(if is_hopeless { 2 } else { 30 });
     let waited = mesh.perform(action, timeout).await;
-    let mut immediately = mesh.probe().await;
-    // A request can time out on a busy host, so only a repeated failure refutes a success.
-    if waited
-        .as_ref()
-        .is_some_and(|wait| wait.exit_code == Some(0))
-        && outcomes(&immediately) != outcomes(before)
-        && !oracle::all_served(&immediately)
-    {
-        immediately = mesh.probe().await;
-    }
+    let immediately = mesh.probe().await;
     let (settled, mut checks) = settle(mesh, immediately.clone(), turn).await;
     if let Some(mut verdict) = waited {
         let change = Change {
@@ -175,7 +166,9 @@ async fn settle(
         let previous = std::mem::replace(&mut probes, mesh.probe().await);
         let is_stable = outcomes(&previous) == outcomes(&probes);
         let agrees = checks.iter().all(|check| check.error().is_none());
-        if is_stable && (agrees || is_late) || started.elapsed() > DEADLINE * 2 {
+        let is_overloaded =
+            previous.iter().any(Probe::timed_out) && !mesh.state.has_hanging_process();
+        if is_stable && !is_overloaded && (agrees || is_late) || started.elapsed() > DEADLINE * 3 {
             return (previous, checks);
         }
     }
@@ -252,7 +245,12 @@ fn describe(actions: &[Action], probes: &[Probe]) -> String {
     }
     for probe in probes {
         let (url, proxy, outcome) = (url(probe.route), probe.proxy, probe.outcome);
-        writeln!(text, "  {url} via {proxy:?}: {outcome:?} {}", probe.detail).unwrap();
+        writeln!(
+            text,
+            "  {url} via {proxy:?}: {outcome:?} {:?}",
+            probe.failures
+        )
+        .unwrap();
     }
     text
 }
