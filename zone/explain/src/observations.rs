@@ -86,7 +86,7 @@ impl Observations<'_> {
         let resource = source.resource.key();
         let found = self.diagnostics.iter().find(|diagnostic| {
             let rest = diagnostic.field.strip_prefix(&*source.field);
-            diagnostic.is_outage()
+            diagnostic.is_error()
                 && diagnostic.resource == resource
                 && matches!(rest, Some("" | ".destination"))
         });

@@ -24,8 +24,8 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
-    /// Returns whether the listener, route or backend at `field` serves no traffic.
-    pub fn is_outage(&self) -> bool {
+    /// Returns whether `torii status` lists the problem as an error.
+    pub fn is_error(&self) -> bool {
         self.severity == Severity::Error
     }
 }
