@@ -1,10 +1,17 @@
 //! Binds and serves the zone's listeners.
 
+use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use axum::Router;
+use axum::body::{Body, HttpBody as _};
+use axum::extract::Request;
+use axum::middleware::map_request;
+use http::Version;
 use rustls::ServerConfig;
 use tokio::net::TcpListener;
 
@@ -61,11 +68,12 @@ impl ZonePorts {
     /// Spawns a server task for each listener.
     pub(crate) fn serve(self, tasks: &Tasks, tls: &Arc<ServerConfig>, routers: ZoneRouters) {
         let stop = || tasks.shutdown().token();
+        let dataplane = routers.dataplane.layer(map_request(require_end_of_stream));
         let v6 = self
             .dataplane_v6
-            .map(|listener| ("dataplane", listener, routers.dataplane.clone()));
+            .map(|listener| ("dataplane", listener, dataplane.clone()));
         let secure = [
-            ("dataplane", self.dataplane, routers.dataplane),
+            ("dataplane", self.dataplane, dataplane),
             ("api", self.api, routers.api),
         ];
         for (name, listener, router) in secure.into_iter().chain(v6) {
@@ -80,4 +88,30 @@ impl ZonePorts {
         self.plaintext
             .serve(tasks, routers.diagnostics, routers.http);
     }
+}
+
+/// Makes an HTTP/2 request body fail if it ends without the END_STREAM flag.
+///
+/// When its keepalive times out, hyper 1.12 ends the bodies of the connection without an error. A
+/// frozen or unreachable proxy would then look like one that shut down, and be deregistered.
+async fn require_end_of_stream(request: Request) -> Request {
+    if request.version() != Version::HTTP_2 {
+        return request;
+    }
+    request.map(|mut body| {
+        Body::from_stream(futures::stream::poll_fn(move |context| {
+            if body.is_end_stream() {
+                return Poll::Ready(None);
+            }
+            Poll::Ready(match ready!(Pin::new(&mut body).poll_frame(context)) {
+                // No request on this port has trailers.
+                Some(frame) => Some(frame.map(|frame| frame.into_data().unwrap_or_default())),
+                None if body.is_end_stream() => None,
+                None => {
+                    let error = io::Error::other("the proxy stopped responding");
+                    Some(Err(axum::Error::new(error)))
+                }
+            })
+        }))
+    })
 }

@@ -34,7 +34,7 @@ use crate::runner::Tally;
 use crate::site::Site;
 
 /// Seeds of the short form. Their first faults are one of each family.
-const SHORT_SEEDS: [u64; 6] = [1, 3, 6, 13, 20, 26];
+const SHORT_SEEDS: [u64; 6] = [21, 1, 3, 6, 13, 23];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Envoy"]
