@@ -91,10 +91,10 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
     let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    playground
-        .apply_and_wait(UNKNOWN_SERVICE_ROUTE)
-        .await
-        .unwrap();
+    let apply = ["apply", "-f", "-", "--wait=2s"];
+    let applied = playground.torii(&apply, UNKNOWN_SERVICE_ROUTE).await;
+    crate::wait_status::expect_exit_code(3, applied);
+    playground.wait_for_proxies().await.unwrap();
     assert_eq!(
         playground
             .request("east", "/unknown")

@@ -190,8 +190,14 @@ async fn check_hostnames(
     names: &[(&str, &str)],
 ) -> (ChildGuard, TempDir) {
     let dir = tempfile::tempdir().unwrap();
+    // A token cannot replace a Dataplane of another proxy type.
+    let name = if client == CLIENTS[0] {
+        "client"
+    } else {
+        "delegated"
+    };
     let document = format!(
-        "type: Dataplane\nmesh: {mesh}\nname: client\nnetworking:\n  address: LOCAL_IP\n  {client}\n  transparentProxying: \
+        "type: Dataplane\nmesh: {mesh}\nname: {name}\nnetworking:\n  address: LOCAL_IP\n  {client}\n  transparentProxying: \
          {{redirectPortInbound: 15006, redirectPortOutbound: 15001}}\n"
     );
     let proxy = start_proxy(playground, dir.path(), &document).await;

@@ -90,7 +90,12 @@ async fn data_directories_of_earlier_build_open() {
     let zone = &playground.zone("east").unwrap().control_plane;
     zone.start().await.unwrap();
     playground.wait_zone_ready("east").await.unwrap();
-    let explanation = in_zone(&playground, "explain https://shop.example.com:8443/").await;
+    // The command exits with 3, because the gateway is not running.
+    let explained = tokio::process::Command::new(crate::binary())
+        .args(["explain", "https://shop.example.com:8443/"])
+        .env("TORII_CONFIG", playground.layout().zone_context("east"))
+        .output();
+    let explanation = String::from_utf8(explained.await.unwrap().stdout).unwrap();
     assert_contains(&explanation, "MeshGatewayRoute default/shop");
     assert_contains(&explanation, "serving the last known good version");
     // `names` is the earlier spelling of `hostnames`.

@@ -188,7 +188,10 @@ impl ResourceScope {
                 (proxy.gateway.as_ref()).is_some_and(|gateway| gateway.name == name)
                     && listeners.any(|(own, _)| index.is_none_or(|index| index == own))
             } else {
-                self.needs_gateway() && problem.resource == proxy.resource()
+                // A problem without a field is about another process that uses the proxy's name.
+                self.needs_gateway()
+                    && !problem.field.is_empty()
+                    && problem.resource == proxy.resource()
             }
         })
     }

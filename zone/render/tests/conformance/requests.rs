@@ -5,7 +5,7 @@ use torii_api_types::explain::GatewayRequest;
 use crate::fixture::{Gateway, HEADERS, HTTPS_PORT, METHODS, PARAMETERS, PATHS, VALUES};
 use crate::seed::SeededRng;
 
-const HOSTS: [&str; 13] = [
+pub(crate) const HOSTS: [&str; 13] = [
     "a.com",
     "b.com",
     "y.a.com",

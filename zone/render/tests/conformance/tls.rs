@@ -12,7 +12,9 @@ use rustls::{
 
 /// The certificate and key of all listeners, as concatenated PEM.
 pub(crate) static PEM: LazyLock<String> = LazyLock::new(|| {
-    let generated = rcgen::generate_simple_self_signed(["a.com".to_owned()]).unwrap();
+    // `explain` reports a hostname that the certificate does not cover instead of the route.
+    let hosts = crate::requests::HOSTS.map(|host| host.trim_end_matches('.').to_ascii_lowercase());
+    let generated = rcgen::generate_simple_self_signed(hosts).unwrap();
     generated.cert.pem() + &generated.signing_key.serialize_pem()
 });
 
