@@ -7,13 +7,16 @@ use std::time::Duration;
 use tonic::Status;
 
 use torii_api::wait_until_invalid;
+use torii_auth::ProxyToken;
 use torii_mesh::ProxyId;
+use torii_store::View;
 
 use super::{ProxyAdmission, auth_error_status, reauth_status};
 use crate::engine::snapshot_cache::StreamAuthorization;
 use crate::proxies::authn::AuthenticatedProxy;
 use crate::proxies::aux_stream::shutdown_status;
 use crate::proxies::instance_id::ProxyInstanceId;
+use crate::storage::replica;
 
 /// How long a proxy waits for another process to release its name. This is enough for the zone to
 /// detect a dead connection, for example after a host loses power.
@@ -44,6 +47,18 @@ impl ProxyAdmission {
                 reason = authorization.ended() => Status::unauthenticated(reason.to_string()),
             }
         }))
+    }
+
+    /// Returns whether a token may replace a stored Dataplane that it does not match: the token
+    /// names the proxy, and the Dataplane was left behind by an earlier process, such as one that
+    /// was killed before its type or tags were changed.
+    pub(super) fn supersedes_stored(&self, token: &ProxyToken, id: &ProxyId, view: &View) -> bool {
+        matches!(token, ProxyToken::Dataplane(token) if token.claims().name == id.name)
+            && view
+                .metadata_value(&replica::registration_key(id))
+                .is_some()
+            && !self.snapshots.is_connected(id)
+            && self.authorize_stored(token, id, view).is_err()
     }
 
     /// Waits until the engine has seen the state that a proxy was authorized against. Until then, it
