@@ -132,7 +132,11 @@ fn type_name(schema: &Value) -> String {
         let values: Vec<_> = values.iter().filter_map(Value::as_str).collect();
         return values.join(" | ");
     }
-    match schema["type"].get(0).unwrap_or(&schema["type"]).as_str() {
+    match schema["type"]
+        .get(0)
+        .unwrap_or_else(|| &schema["type"])
+        .as_str()
+    {
         Some("array") => format!("list of {}", type_name(&schema["items"])),
         Some("object") if schema["additionalProperties"].is_object() => {
             format!("map of {}", type_name(&schema["additionalProperties"]))

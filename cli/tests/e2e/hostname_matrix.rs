@@ -190,7 +190,6 @@ async fn check_hostnames(
     names: &[(&str, &str)],
 ) -> (ChildGuard, TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    // A token cannot replace a Dataplane of another proxy type.
     let name = if client == CLIENTS[0] {
         "client"
     } else {

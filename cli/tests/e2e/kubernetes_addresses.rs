@@ -123,5 +123,6 @@ async fn run_in_namespace() {
 
     playground.apply(ROUTE).await.unwrap();
     wait_for_response("10.96.0.3", "external-host").await;
+    drop(proxies);
     playground.stop().await;
 }

@@ -40,7 +40,8 @@ impl Validity {
     pub fn from_pem(bytes: &[u8]) -> Option<Self> {
         let parsed: Vec<_> = pem_blocks(bytes).filter_map(parse_block).collect();
         let leaf = parsed.iter().find(|(role, _)| *role == ChainPosition::Leaf);
-        leaf.or(parsed.first()).map(|(_, validity)| *validity)
+        leaf.or_else(|| parsed.first())
+            .map(|(_, validity)| *validity)
     }
 
     /// Returns the period in which all certificates in PEM data are valid, including intermediate

@@ -128,7 +128,10 @@ pub fn for_mesh(resources: &[Arc<Resource>], is_relevant: IsRelevant<'_>) -> Vec
         for selector in &gateway.spec.selectors {
             let merged = listeners.clone().map(|listener| {
                 let layers = [&selector.r#match, &gateway.spec.tags, &listener.tags];
-                layers.into_iter().cloned().flatten().collect::<Tags>()
+                let pairs = layers.into_iter().flatten();
+                pairs
+                    .map(|(key, value)| (key.clone(), value.clone()))
+                    .collect::<Tags>()
             });
             let merged: Vec<Tags> = merged.collect();
             let listeners = listeners.clone().zip(&merged);

@@ -51,7 +51,8 @@ async fn verdicts_match_requests_in_generated_scenarios() {
         Some(text.parse::<u64>().unwrap())
     };
     let seed = number("TORII_STATUS_SEED");
-    let count = number("TORII_STATUS_SCENARIOS").unwrap_or(if seed.is_some() { 1 } else { 200 });
+    let default_count = if seed.is_some() { 1 } else { 200 };
+    let count = number("TORII_STATUS_SCENARIOS").unwrap_or(default_count);
     let meshes = number("TORII_STATUS_MESHES").unwrap_or(8).min(count);
     let first = seed.unwrap_or(0);
     run((first..first + count).collect(), meshes.try_into().unwrap()).await;

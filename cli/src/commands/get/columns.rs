@@ -212,7 +212,11 @@ fn abbreviate(mut texts: Vec<String>) -> String {
 
 /// Returns the zone that owns a proxy.
 pub(super) fn zone_of(proxy: &Value) -> String {
-    text(proxy["labels"].get(label::ZONE).unwrap_or(&proxy["zone"]))
+    text(
+        proxy["labels"]
+            .get(label::ZONE)
+            .unwrap_or_else(|| &proxy["zone"]),
+    )
 }
 
 fn dataplane_type(dataplane: &Value) -> String {

@@ -105,7 +105,9 @@ impl OutboundContext {
             .min_by(|(a, _), (b, _)| specificity(a).cmp(&specificity(b)))?;
         let layers = [gateway.selectors.first()?, &gateway.tags, &listener.tags];
         let mut tags = Tags::from([(ZONE.to_owned(), target.zone.clone())]);
-        tags.extend(layers.into_iter().cloned().flatten());
+        for layer in layers {
+            tags.extend(layer.clone());
+        }
         let permissions = (self.gateway_policies.iter())
             .filter(|policy| policy.key().mesh == target.mesh)
             .filter_map(|policy| policy.downcast());

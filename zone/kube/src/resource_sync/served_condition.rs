@@ -131,8 +131,8 @@ mod tests {
         ReportedGateway, ReportedListener, ReportedProxyType, ReportedRejection, ReportedZone,
         Severity,
     };
-    use torii_resource::Resource;
     use torii_resource::kinds::MeshGateway;
+    use torii_resource::{Kind, Resource};
 
     use super::*;
 
@@ -140,7 +140,11 @@ mod tests {
         proxies: Vec<ReportedProxy>,
         problems: Vec<ReportedProblem>,
     ) -> (String, &'static str, String) {
-        let edge = Resource::new::<MeshGateway>("default", "edge", &Default::default());
+        let edge = Resource::new::<MeshGateway>(
+            "default",
+            "edge",
+            &<MeshGateway as Kind>::Spec::default(),
+        );
         let cp_status = Status {
             role: "global".to_owned(),
             zones: vec![ReportedZone {

@@ -237,9 +237,10 @@ async fn explain_uses_current_gateway_config() {
         explanation["route"]["chosen"]["route"],
         "MeshGatewayRoute default/api"
     );
-    assert_eq!(
-        explanation["outcome"]["backends"][0]["problem"]["status"],
-        503
+    let reason = explanation["outcome"]["reason"].as_str().unwrap();
+    assert!(
+        reason.starts_with("proxy default/gw is not connected"),
+        "{reason}"
     );
     let (status, problem) = post(admin(), query("other")).await;
     assert_eq!(status, 404);

@@ -28,10 +28,12 @@ pub(super) type Shared<T> = Arc<Mutex<T>>;
 /// Finds the state that a sidecar can share with others.
 #[derive(Debug, Default)]
 pub(crate) struct SharedSidecarState {
-    /// Also keyed by the paths of the log pipe and the trust store.
-    outbounds: Registry<(InputKey, [Option<Arc<str>>; 2]), IncrementalOutbounds>,
+    outbounds: Registry<(InputKey, AgentPaths), IncrementalOutbounds>,
     dns_tables: Registry<(InputKey, DnsMode), DnsTable>,
 }
+
+/// The paths of the log pipe and the trust store.
+type AgentPaths = [Option<Arc<str>>; 2];
 
 /// The ID and encoded spec of a proxy that is reduced to what a rendering reads, and whether its
 /// host has IPv6.
