@@ -36,15 +36,19 @@ const HAND_OVER: &str = "handOver";
 
 /// Operations without a checked successful response. Schemathesis skips the path of the document
 /// itself, and the deployment runs no zone ingress or egress.
-const NEVER_SUCCEED: [&str; 3] = [
+const NEVER_SUCCEED: [&str; 7] = [
     "getOpenApiDocument",
+    "getZoneEgressClusters",
     "getZoneEgressConfigDump",
+    "getZoneEgressStats",
+    "getZoneIngressClusters",
     "getZoneIngressConfigDump",
+    "getZoneIngressStats",
 ];
 /// A zone receives neither MeshMultiZoneServices nor the signing key of zone tokens.
 const NEVER_SUCCEED_ON_ZONE: [&str; 2] = ["getMeshMultiZoneService", "issueZoneToken"];
-/// Only a new node can join. `members.rs` tests that.
-const NEVER_SUCCEED_ON_GLOBAL: [&str; 1] = ["joinCluster"];
+/// KubernetesServices stay in their zone. Only a new node can join, which `members.rs` tests.
+const NEVER_SUCCEED_ON_GLOBAL: [&str; 2] = ["getKubernetesService", "joinCluster"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-openapi`"]

@@ -42,10 +42,14 @@ pub(crate) fn status(state: &Deployment, probes: &[Probe]) -> Expected {
 
 /// `explain` succeeds exactly if a backend can respond to the request. `probes` are those of one
 /// route, through each proxy that the command may choose.
-pub(crate) fn explain<'a>(probes: impl Iterator<Item = &'a Probe>) -> Expected {
+pub(crate) fn explain<'a>(state: &Deployment, probes: impl Iterator<Item = &'a Probe>) -> Expected {
+    // A gateway that cannot connect keeps serving, but a control plane cannot tell it from one that
+    // crashed.
+    let is_cut_off = |proxy| state.proxy_state(proxy) == ProxyState::StaleCa;
     let verdicts = probes.map(|probe| match probe.outcome {
-        Outcome::Served | Outcome::PartlyServed | Outcome::OldCertificate => Expected::Green,
         Outcome::Failed => Expected::Red,
+        _ if probe.proxy.is_some_and(is_cut_off) => Expected::Either,
+        Outcome::Served | Outcome::PartlyServed | Outcome::OldCertificate => Expected::Green,
         Outcome::OldRoute => Expected::Either,
     });
     let verdicts = verdicts.reduce(|a, b| if a == b { a } else { Expected::Either });

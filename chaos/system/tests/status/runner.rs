@@ -212,7 +212,7 @@ async fn check_explain(mesh: &TestMesh<'_>, probes: &[Probe], turn: usize) -> Ve
         });
         checks.push(Check {
             command: "explain",
-            expected: oracle::explain(candidates),
+            expected: oracle::explain(&mesh.state, candidates),
             verdict: mesh.site.verdict(&arguments, "").await,
         });
     }

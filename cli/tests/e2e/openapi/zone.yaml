@@ -27,3 +27,6 @@ networking:
 {type: MeshTrust, name: example-local, labels: {kuma.io/origin: zone}, spec: {trustDomain: example, caBundles: []}}
 ---
 {type: Zone, name: east}
+---
+{type: KubernetesService, name: example.shop, labels: {kuma.io/origin: zone},
+  spec: {clusterIPs: [10.96.0.3], ports: [{port: 80, service: example_shop_svc_80}], meshes: [default]}}

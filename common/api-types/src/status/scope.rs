@@ -9,7 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::Selector;
 use torii_resource::format::ParsedResource;
 use torii_resource::kinds::{Mesh, MeshGateway, MeshGatewayRoute, Secret};
 use torii_resource::meta::label;
-use torii_resource::policy::AnyPolicy;
+use torii_resource::policy::{AnyPolicy, AttachmentPoint};
 use torii_resource::tags::{Tags, match_rank};
 use torii_resource::{Kind as _, Resource, ResourceKey, Stamp, registry};
 
@@ -127,6 +127,11 @@ impl ResourceScope {
                 let listeners = proxy.gateway.iter().flat_map(|gateway| &gateway.listeners);
                 let mut tags = listeners.map(|listener| &listener.tags).chain(&proxy.tags);
                 tags.any(|tags| policy.selects(tags).is_some())
+            }
+            SelectionRule::Policy(policy)
+                if policy.attachment_points() == [AttachmentPoint::Gateway] =>
+            {
+                false
             }
             SelectionRule::Policy(policy) => {
                 proxy.tags.is_empty()

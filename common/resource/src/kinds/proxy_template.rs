@@ -50,7 +50,17 @@ impl Kind for ProxyTemplate {
         if selects_any_service && !imports.any(|import| import == Self::GATEWAY_PROFILE) {
             warnings.add(
                 "conf.imports",
-                "lacks 'gateway-proxy', so every builtin gateway that the template selects loses its listeners: add that import, or select only sidecars",
+                "lacks 'gateway-proxy', so every builtin gateway that the template selects loses its listeners: add that import, or select other services",
+            );
+        }
+        let changes_sidecars = spec.conf.iter().any(|conf| {
+            conf.imports.iter().any(|import| import == "default-proxy")
+                && !(conf.modifications.is_empty() && conf.resources.is_empty())
+        });
+        if changes_sidecars {
+            warnings.add(
+                "conf",
+                "has no effect on sidecars in Torii zones: ProxyTemplates apply only to builtin gateways",
             );
         }
         warnings

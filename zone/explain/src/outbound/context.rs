@@ -8,7 +8,7 @@ use torii_mesh::{Gateway, Index, ProxyId, SidecarView, UnresolvedReason};
 use torii_resource::hostname::{covers, normalize, specificity};
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::AnyPolicy;
-use torii_resource::tags::{SERVICE, Tags, ZONE};
+use torii_resource::tags::{ANY, SERVICE, Tags, ZONE};
 
 /// Error returned when an [`OutboundQuery`] does not refer to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,15 +71,20 @@ impl OutboundContext {
         (mesh, zone): (&str, &str),
         destination: &Tags,
     ) -> Option<CrossMeshTrace> {
-        let mut gateways = self.gateways.iter().filter(|item| item.key.mesh == mesh);
-        gateways.find_map(|gateway| {
-            let selector = gateway.selectors.first()?;
+        let gateways = self.gateways.iter().filter(|item| item.key.mesh == mesh);
+        let mut selectors = gateways.flat_map(|gateway| {
+            gateway
+                .selectors
+                .iter()
+                .map(move |selector| (gateway, selector))
+        });
+        selectors.find_map(|(gateway, selector)| {
             let mut listeners = gateway.listeners.iter().filter(|item| item.cross_mesh);
             let listener = listeners.find(|listener| {
                 destination.iter().all(|(key, value)| {
                     let mut tags = [selector, &listener.tags, &gateway.tags].into_iter();
                     let own = tags.find_map(|tags| tags.get(key));
-                    own.map_or(key != SERVICE, |own| own == value)
+                    own.map_or(key != SERVICE, |own| own == value || own == ANY)
                 })
             })?;
             Some(CrossMeshTrace {

@@ -3,6 +3,7 @@
 //! patch.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -90,7 +91,7 @@ pub(crate) fn report_removed(
     }
 }
 
-/// Returns whether `patched` has a listener on the same port, with the terminal filters and route
+/// Returns whether `patched` has a listener on the same address, with the terminal filters and route
 /// configurations of `before`.
 fn serves_listener(before: &XdsResource, patched: &XdsSnapshot) -> bool {
     let Some(after) = patched.get(TypeUrl::Listener, &before.name) else {
@@ -99,20 +100,28 @@ fn serves_listener(before: &XdsResource, patched: &XdsSnapshot) -> bool {
     if after.version == before.version {
         return true;
     }
-    let port = |listener: &XdsResource| {
-        let address = Listener::decode(&*listener.body).ok()?.address?.address?;
-        match address {
-            Address::SocketAddress(socket) => socket.port_specifier,
+    let socket =
+        |listener: &XdsResource| match Listener::decode(&*listener.body).ok()?.address?.address? {
+            Address::SocketAddress(socket) => Some(socket),
             _ => None,
-        }
-    };
+        };
+    let has_address = socket(before)
+        .zip(socket(after))
+        .is_some_and(|(before, after)| {
+            let is_any = after
+                .address
+                .parse()
+                .is_ok_and(|ip: IpAddr| ip.is_unspecified());
+            before.port_specifier == after.port_specifier
+                && (before.address == after.address || is_any)
+        });
     let terminal_filters = |listener| {
         let names = strings(TypeUrl::Listener, listener, &FILTER_FIELDS).into_iter();
         names
             .filter(|name| TERMINAL_FILTERS.contains(&name.as_str()))
             .count()
     };
-    port(before) == port(after)
+    has_address
         && before.routes.iter().all(|name| after.routes.contains(name))
         && terminal_filters(after) >= terminal_filters(before)
 }

@@ -357,7 +357,15 @@ fn whatever_patches_remove_is_reported() {
         "gw conf.listeners[0]",
         "gw conf.listeners[1]",
     ];
-    let rows: [(&str, &[&str]); 8] = [
+    let rows: [(&str, &[&str]); 10] = [
+        (
+            "{listener: {operation: patch, value: 'address: {socket_address: {address: 0.0.0.0}}'}}",
+            &[],
+        ),
+        (
+            "{listener: {operation: patch, value: 'address: {socket_address: {address: 127.0.0.9}}'}}",
+            &listeners,
+        ),
         (
             "{cluster: {operation: patch, value: 'connect_timeout: 3s'}}",
             &[],
