@@ -31,6 +31,7 @@ async fn start_second_instance(playground: &Playground) -> Child {
         .kill_on_drop(true)
         .spawn()
         .unwrap();
+    crate::wait_for_port((address, SECOND_PORT).into()).await;
     playground
         .torii_in("east", &["apply", "-f", "-"], &dataplane)
         .await

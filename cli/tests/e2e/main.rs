@@ -78,3 +78,14 @@ async fn wait_for_change_header(playground: &Playground, description: &str, valu
     .await
     .unwrap();
 }
+
+/// Waits until a process that was just started accepts TCP connections on `address`.
+async fn wait_for_port(address: std::net::SocketAddr) {
+    let condition = format!("{address} accepts connections");
+    wait_until(&condition, DEADLINE, || async {
+        let connected = tokio::net::TcpStream::connect(address).await;
+        connected.map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
+}

@@ -12,7 +12,7 @@ use torii_local::Playground;
 use super::client::tools_dir;
 use super::delay_proxy;
 use super::services::{self, WebService};
-use crate::with_envoy;
+use crate::{wait_for_port, with_envoy};
 
 const NGINX_PORT: u16 = 8180;
 /// Forwards to gateway port 8080 through the delay proxy.
@@ -88,7 +88,7 @@ impl ClientFixture {
         let secret = fixture.prepare_home();
         let documents = format!("{secret}---\n{}", include_str!("resources.yaml"));
         fixture.playground.apply_and_wait(&documents).await.unwrap();
-        fixture.with_nginx()
+        fixture.with_nginx().await
     }
 
     pub(super) async fn stop(self) {
@@ -159,7 +159,7 @@ impl ClientFixture {
     }
 
     /// Starts nginx, if installed, as a reverse proxy with default settings.
-    fn with_nginx(mut self) -> Self {
+    async fn with_nginx(mut self) -> Self {
         let (address, home) = (self.address(), self.home.path());
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|kind| format!("{kind}_temp_path {}/{kind};", home.display()));
@@ -175,6 +175,9 @@ impl ClientFixture {
         let mut nginx = tokio::process::Command::new("nginx");
         nginx.arg("-c").arg(file).kill_on_drop(true);
         self.nginx = nginx.spawn().ok();
+        if self.nginx.is_some() {
+            wait_for_port((address, NGINX_PORT).into()).await;
+        }
         self
     }
 
