@@ -112,6 +112,12 @@ impl Playground {
         self.zone(zone)?.gateway.as_ref().ok_or_else(missing)
     }
 
+    /// Selects the `torii` binary for CLI commands and for processes that are added later. See
+    /// [`Server::set_binary`] for existing processes.
+    pub fn set_binary(&mut self, binary: &Path) {
+        binary.clone_into(&mut self.binary);
+    }
+
     /// Runs `torii` with the global admin context and returns its standard output.
     ///
     /// # Errors

@@ -18,8 +18,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 /// Number of trailing log lines included in errors.
 const LOG_TAIL_LINES: usize = 15;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 struct Invocation {
+    launcher: Launcher,
+    program: PathBuf,
     args: Vec<String>,
     environment: BTreeMap<String, String>,
 }
@@ -28,9 +30,7 @@ struct Invocation {
 #[derive(Debug)]
 pub struct Server {
     name: String,
-    launcher: Launcher,
-    program: PathBuf,
-    /// Arguments and additional environment variables for the next start.
+    /// Binary, arguments and additional environment variables for the next start.
     invocation: std::sync::Mutex<Invocation>,
     log: PathBuf,
     context: PathBuf,
@@ -49,9 +49,9 @@ impl Server {
     ) -> Self {
         Self {
             name: name.to_owned(),
-            launcher,
-            program: program.to_owned(),
             invocation: std::sync::Mutex::new(Invocation {
+                launcher,
+                program: program.to_owned(),
                 args: arguments,
                 environment: BTreeMap::new(),
             }),
@@ -75,6 +75,13 @@ impl Server {
     /// Returns the process ID while running. For a gateway, this is the ID of `torii dp run`.
     pub async fn id(&self) -> Option<u32> {
         self.child.lock().await.as_ref().and_then(Child::id)
+    }
+
+    /// Selects another `torii` binary, effective from the next start.
+    pub fn set_binary(&self, binary: &Path) {
+        let mut invocation = self.lock_invocation();
+        invocation.launcher = Launcher::from_binary(binary);
+        binary.clone_into(&mut invocation.program);
     }
 
     /// Sets or adds a flag, effective from the next start.
@@ -126,10 +133,10 @@ impl Server {
         let stdout = log
             .try_clone()
             .map_err(|error| start_error(error.to_string()))?;
-        let mut command = self.launcher.command(&self.program);
-        let Invocation { args, environment } = self.lock_invocation().clone();
+        let invocation = self.lock_invocation().clone();
+        let mut command = invocation.launcher.command(&invocation.program);
         command
-            .args(args)
+            .args(invocation.args)
             .stdin(Stdio::null())
             .stdout(stdout)
             .stderr(log);
@@ -137,7 +144,7 @@ impl Server {
         // Control planes add themselves to the context file, so use the deployment's instead of the
         // user's.
         command.env("TORII_CONFIG", &self.context);
-        command.envs(environment);
+        command.envs(invocation.environment);
         *child = Some(
             Child::spawn(command)
                 .await
