@@ -184,12 +184,18 @@ chaos-system = $(BUILD) && TORII_FAULTS_MINUTES=$(or $(TORII_FAULTS_MINUTES),$(M
 	$(CARGO) test -p torii-system-tests --test faults -- --include-ignored --nocapture
 chaos-mutants = $(CARGO) test -p torii-chaos --features mutants --test chaos mutants -- --nocapture
 
+# Exports TORII_BENCH_AGAINST, the release binary of the commit $(1). If it is already set, nothing is built.
+against = TORII_BENCH_AGAINST=$$(chaos/bench/build-commit $(1)) && export TORII_BENCH_AGAINST
+# The commit that the data plane and fleet benchmarks compare with.
+BEFORE := 2136824b
+
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
-bench-compare = chaos/bench/compare $(OLD)
+bench-compare = $(call against,$(or $(OLD),$(error usage: make bench-compare OLD=COMMIT))) && \
+	$(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
 
 # Earlier target names, kept for external scripts.
 .PHONY: bench-cluster bench-names chaos-processes cluster fix metrics mutants test-helm test-hostile

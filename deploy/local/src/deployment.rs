@@ -11,6 +11,7 @@ use torii_api_types::status::{ProxyState, Status};
 use torii_agent::{EnvoyAdmin, SocketDir};
 use torii_client::RestClient;
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
+use torii_runtime::process::Launcher;
 
 use super::address_lock::AddressLock;
 use super::resources::HOST;
@@ -32,6 +33,7 @@ pub struct Playground {
     pub(super) layout: Layout,
     pub(super) probe: HttpProbe,
     pub(super) binary: PathBuf,
+    pub(super) launcher: Launcher,
     /// `None` if no Envoy binary is configured.
     pub(super) envoy: Option<PathBuf>,
     pub(super) temp_dir: Option<TempDir>,

@@ -35,8 +35,11 @@ impl fmt::Debug for StartupObserver {
 /// Options of a local deployment.
 #[derive(Clone, Debug)]
 pub struct PlaygroundOptions {
-    /// The `torii` binary that all processes run.
+    /// The `torii` binary that runs the control planes, the agents and CLI commands.
     pub binary: PathBuf,
+    /// The `torii` binary that launches the processes and runs the demo application. Both are hidden
+    /// commands, whose arguments may differ in an older [`binary`](Self::binary).
+    pub helper: PathBuf,
     /// Envoy binary for the gateways. If `None`, it is located as in `torii dp run`.
     pub envoy: Option<PathBuf>,
     /// Third octet of the addresses. If `None`, a free one is chosen.
@@ -65,6 +68,7 @@ impl PlaygroundOptions {
     pub fn new(binary: &Path) -> Self {
         Self {
             binary: binary.to_owned(),
+            helper: binary.to_owned(),
             envoy: None,
             net: None,
             dir: None,
@@ -76,6 +80,14 @@ impl PlaygroundOptions {
             zone_arguments: Vec::new(),
             observer: StartupObserver::default(),
         }
+    }
+
+    /// Runs the control planes, the agents and CLI commands with another binary, such as that of an
+    /// older commit.
+    #[must_use]
+    pub fn binary(mut self, binary: &Path) -> Self {
+        binary.clone_into(&mut self.binary);
+        self
     }
 
     /// Sets the number of global nodes.

@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use torii_runtime::process::Launcher;
-
 use super::layout::path_arg;
 use super::start::{add_flag, to_args, write_private_file};
 use super::{Layout, Playground, PlaygroundError, Server};
@@ -80,7 +78,7 @@ impl Playground {
         write_private_file(&self.layout.file(&format!("{name}.yaml")), document)?;
         Ok(Server::new(
             name,
-            Launcher::from_binary(&self.binary),
+            self.launcher.clone(),
             &self.binary,
             arguments(&self.layout, index, name, envoy),
             self.layout.log(name),

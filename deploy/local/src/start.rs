@@ -35,7 +35,7 @@ pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, Play
         fs::create_dir_all(&path).map_err(|error| write_error(&path, &error))?;
     }
     let builder = ProcessBuilder {
-        launcher: Launcher::from_binary(&options.binary),
+        launcher: Launcher::from_binary(&options.helper),
         options: &options,
         layout: &layout,
         envoy,
@@ -50,6 +50,7 @@ pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, Play
         layout: layout.clone(),
         probe: HttpProbe::new(),
         binary: options.binary.clone(),
+        launcher: builder.launcher.clone(),
         // Keep the binary even without gateways, because proxies can be added later.
         envoy: builder.envoy.clone().or_else(|| options.envoy.clone()),
         temp_dir,
@@ -283,7 +284,9 @@ impl ProcessBuilder<'_> {
         let (address, port) = self.layout.app_address(index);
         let mut arguments = to_args(["demo-app", "--message", zone]);
         add_flag(&mut arguments, "--address", format!("{address}:{port}"));
-        self.server(&format!("app-{zone}"), arguments)
+        let server = self.server(&format!("app-{zone}"), arguments);
+        server.set_binary(&self.options.helper);
+        server
     }
 
     fn gateway(&self, index: usize, zone: &str) -> Option<Server> {
@@ -324,7 +327,7 @@ pub(super) fn joining_node(playground: &Playground, index: usize) -> Server {
     add_flag(&mut arguments, "--san", format!("{name}.example.com"));
     Server::new(
         &name,
-        Launcher::from_binary(&playground.binary),
+        playground.launcher.clone(),
         &playground.binary,
         arguments,
         playground.layout.log(&name),

@@ -39,7 +39,9 @@ impl<'a> Bench<'a> {
     ) -> Result<Self, Box<dyn Error>> {
         let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
         let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
-        let mut options = PlaygroundOptions::new(binary)
+        let current = torii_testing::torii_binary();
+        let mut options = PlaygroundOptions::new(&current)
+            .binary(binary)
             .envoy(&envoy)
             .observer(StartupObserver::new(|step| eprintln!("{step}")));
         options.net = Some(net);
@@ -50,7 +52,7 @@ impl<'a> Bench<'a> {
             envoy,
             apps: Vec::new(),
         };
-        bench.start_backends(binary, net)?;
+        bench.start_backends(&current, net)?;
         bench.apply(&route(0, SERVICES[0]))?;
         Ok(bench)
     }
