@@ -1,8 +1,11 @@
 //! Backup file format: all resources at one revision.
 //!
 //! A backup consists of a magic number, a header, one LZ4 frame of resources (encrypted if keys are
-//! given) and a hash of all of these. It contains secrets, so anyone who can read an unencrypted
-//! backup can read them. This module only uses the reader or writer that it is given.
+//! given) and a BLAKE3 hash of all of these. The header and each resource are length-prefixed JSON,
+//! which does not depend on the store's formats. Format 1, which is only read, used postcard.
+//!
+//! A backup contains secrets, so anyone who can read an unencrypted backup can read them. This
+//! module only uses the reader or writer that it is given.
 
 use std::io::{self, Read, Write};
 
@@ -11,15 +14,20 @@ use lz4_flex::frame::{FrameDecoder, FrameEncoder};
 use serde::{Deserialize, Serialize};
 use torii_resource::{Resource, Revision};
 
+use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;
 use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
-use crate::raft::snapshot::framing::{invalid_data, read_value, write_value};
+use crate::raft::snapshot::framing::{invalid_data, read_frame, write_frame};
 use crate::state::View;
 use crate::state::digest::Digest;
+use crate::version::NewerFormat;
 
-const MAGIC: &[u8; 8] = b"TORIIBK1";
-/// Stream name that the encrypted section is bound to.
-const STREAM_NAME: &[u8] = b"backup";
+mod record;
+
+const MAGIC: &[u8; 8] = b"TORIIBK2";
+const MAGIC_V1: &[u8; 8] = b"TORIIBK1";
+/// What the encrypted section of format 1 is bound to. Format 2 binds it to the header.
+const STREAM_NAME_V1: &[u8] = b"backup";
 
 /// Backup header. Stored in plaintext, so it can be read without a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,7 +86,7 @@ impl Backup {
     ///
     /// # Errors
     /// Returns `InvalidData` if the input is corrupt, truncated or not a backup, and `Other` if the
-    /// required key is missing.
+    /// required key is missing. [`NewerFormat::find`] identifies the error for a newer format.
     pub fn read(input: impl Read, keys: Option<&StoreKeys>) -> io::Result<Self> {
         Self::read_and_verify(input, keys).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => invalid_data(
@@ -92,17 +100,24 @@ impl Backup {
         let mut input = Hashing::new(input);
         let mut magic = [0; 8];
         input.read_exact(&mut magic)?;
-        if &magic != MAGIC {
-            return Err(invalid_data(
-                "the file is not a backup, or its format is not supported by this version",
-            ));
+        NewerFormat::check_magic(&magic, MAGIC)?;
+        if ![MAGIC, MAGIC_V1].contains(&&magic) {
+            return Err(invalid_data("the file is not a backup"));
         }
-        let header: Header = read_value(&mut input)?;
+        let is_v1 = &magic == MAGIC_V1;
+        let header_bytes = read_frame(&mut input)?;
+        let (header, stream): (Option<Header>, _) = if is_v1 {
+            (codec::decode(&header_bytes).ok(), STREAM_NAME_V1)
+        } else {
+            (serde_json::from_slice(&header_bytes).ok(), &*header_bytes)
+        };
+        let header = header.ok_or_else(corrupt)?;
         let resources = match (header.encrypted, keys) {
-            (false, _) => read_resources(&mut input, header.resources)?,
+            (false, _) => read_resources(&mut input, header.resources, is_v1)?,
             (true, Some(keys)) => read_resources(
-                DecryptingReader::new(&mut input, keys, STREAM_NAME),
+                DecryptingReader::new(&mut input, keys, stream),
                 header.resources,
+                is_v1,
             )?,
             (true, None) => {
                 return Err(io::Error::other(
@@ -114,7 +129,7 @@ impl Backup {
         let mut expected = [0; 32];
         input.inner.read_exact(&mut expected)?;
         if digest.as_bytes() != &expected || input.inner.read(&mut [0])? != 0 {
-            return Err(invalid_data("the backup is corrupt"));
+            return Err(corrupt());
         }
         Ok(Self { header, resources })
     }
@@ -133,15 +148,13 @@ pub fn write<'a>(
 ) -> io::Result<()> {
     let mut output = Hashing::new(output);
     output.write_all(MAGIC)?;
-    write_value(&mut output, header)?;
+    let header = serde_json::to_vec(header)?;
+    write_frame(&mut output, &header)?;
     match keys {
         None => write_resources(&mut output, resources).map(drop)?,
         Some(keys) => {
-            write_resources(
-                EncryptingWriter::new(&mut output, keys, STREAM_NAME),
-                resources,
-            )?
-            .finish()?;
+            write_resources(EncryptingWriter::new(&mut output, keys, &header), resources)?
+                .finish()?;
         }
     }
     let digest = output.digest();
@@ -155,18 +168,22 @@ fn write_resources<'a, W: Write>(
 ) -> io::Result<W> {
     let mut frame = FrameEncoder::new(output);
     for resource in resources {
-        write_value(&mut frame, resource)?;
+        record::write(&mut frame, resource)?;
     }
     frame.finish().map_err(io::Error::other)
 }
 
 /// Reads `count` resources and consumes the end of the LZ4 frame, so that the caller can read what
 /// follows it.
-fn read_resources(input: impl Read, count: u64) -> io::Result<Vec<Resource>> {
+fn read_resources(input: impl Read, count: u64, is_v1: bool) -> io::Result<Vec<Resource>> {
     let mut frame = FrameDecoder::new(input);
     let mut resources = Vec::new();
     for _ in 0..count {
-        resources.push(read_value(&mut frame)?);
+        resources.push(if is_v1 {
+            codec::decode(&read_frame(&mut frame)?).map_err(|_| corrupt())?
+        } else {
+            record::read(&mut frame)?
+        });
     }
     match frame.read(&mut [0])? {
         0 => Ok(resources),
@@ -174,6 +191,10 @@ fn read_resources(input: impl Read, count: u64) -> io::Result<Vec<Resource>> {
             "the backup contains more resources than its header declares",
         )),
     }
+}
+
+fn corrupt() -> io::Error {
+    invalid_data("the backup is corrupt")
 }
 
 /// Hashes all bytes read or written through it.
@@ -277,6 +298,26 @@ mod tests {
             assert!(error.contains("truncated"), "{offset} bytes: {error}");
         }
         assert!(Backup::read(&*[&bytes[..], b"x"].concat(), None).is_err());
+    }
+
+    #[test]
+    fn newer_format_is_not_reported_as_corrupt() {
+        let (mut bytes, _) = backup(3);
+        bytes[7] += 1;
+        let error = Backup::read(&*bytes, None).unwrap_err();
+        assert!(NewerFormat::find(&error).is_some(), "{error}");
+    }
+
+    #[test]
+    fn encrypted_backup_rejects_altered_header_despite_valid_hash() {
+        let keys = StoreKeys::generate();
+        let mut bytes = Vec::new();
+        backup(3).1.write(&mut bytes, Some(&keys)).unwrap();
+        let revision = bytes.windows(3).position(|window| window == b":7,");
+        bytes[revision.unwrap() + 1] = b'8';
+        let (contents, hash) = bytes.split_last_chunk_mut::<32>().unwrap();
+        *hash = *blake3::hash(contents).as_bytes();
+        assert!(Backup::read(&*bytes, Some(&keys)).is_err());
     }
 
     #[test]

@@ -15,6 +15,11 @@ use crate::disk::wal_disk::WalDisk;
 use crate::disk::{Disk, LogScan};
 use crate::error::OpenError;
 use crate::metrics;
+use crate::version::NewerFormat;
+
+/// File that a later version must create before it changes how the log is framed or where it is
+/// stored. Such a change cannot be told from corruption otherwise.
+const LAYOUT_FILE: &str = "layout";
 
 /// The host on which a store runs.
 pub(crate) trait StoreEnv: std::fmt::Debug + Send + Sync + 'static {
@@ -48,6 +53,12 @@ pub(crate) struct OsEnv {
 
 impl StoreEnv for OsEnv {
     fn open_log(&self) -> Result<(Arc<dyn Disk>, LogScan), OpenError> {
+        if self.data_dir.join(LAYOUT_FILE).exists() {
+            return Err(OpenError::Newer {
+                path: self.data_dir.clone(),
+                reason: NewerFormat(format!("unknown directory layout in `{LAYOUT_FILE}`")),
+            });
+        }
         let (disk, scan) = WalDisk::open(&self.data_dir.join("log"))?;
         Ok((Arc::new(disk), scan))
     }

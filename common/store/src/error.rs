@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use torii_resource::{ResourceKey, Revision};
 
-use crate::disk::codec::CodecError;
+use crate::version::NewerFormat;
 
 /// Failure of a store request. Callers must distinguish three classes: permanently rejected,
 /// retryable, and outcome unknown.
@@ -68,21 +68,27 @@ pub enum OpenError {
         /// Which record or file is corrupt, and how.
         reason: String,
     },
+    /// A newer version of Torii wrote the data, which must be left as it is.
+    #[error("failed to open {}: {reason}", path.display())]
+    Newer {
+        /// Affected file or directory.
+        path: PathBuf,
+        /// What this build does not know.
+        reason: NewerFormat,
+    },
     /// Raft failed to start.
     #[error("failed to start the store: {0}")]
     Raft(String),
 }
 
 impl OpenError {
-    /// Classifies an I/O error as a format version mismatch, corruption, or an unusable directory.
+    /// Classifies an I/O error as newer data, corruption, or an unusable directory.
     pub(crate) fn from_io(path: &Path, error: &io::Error) -> Self {
-        let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-        if let Some(CodecError::Version(_)) = inner {
-            // The data is intact. Reporting it as corrupt would cause it to be discarded.
-            return Self::Config(format!(
-                "the data in {} was written by another version of Torii: {error}; run the version that wrote it",
-                path.display()
-            ));
+        if let Some(newer) = NewerFormat::find(error) {
+            return Self::Newer {
+                path: path.to_owned(),
+                reason: newer.clone(),
+            };
         }
         let (path, reason) = (path.to_owned(), error.to_string());
         match error.kind() {

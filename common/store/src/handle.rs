@@ -49,6 +49,7 @@ mod restore;
 pub(crate) mod simulation;
 mod transfer;
 mod update;
+mod version;
 
 pub use alarm::UnreachableVoter;
 pub use key_rotation::KeyRotationError;
@@ -251,6 +252,7 @@ impl Store {
     }
 
     async fn commit(&self, task: Task, key: Option<IdempotencyKey>) -> Result<Committed, Error> {
+        self.check_cluster_version(&task)?;
         let start = std::time::Instant::now();
         let command = LogCommand {
             time: self.inner.reserve.now(),
@@ -343,7 +345,8 @@ impl Store {
     }
 
     /// Discards history before revision `before` on all nodes. Watchers that are further behind
-    /// receive a snapshot. `by` is the actor for the audit log.
+    /// receive a snapshot. `by` is the actor for the audit log. From cluster version 2, this also
+    /// discards the uploaded parts of an unfinished restore.
     ///
     /// # Errors
     /// See [`Store::propose`].
@@ -351,8 +354,8 @@ impl Store {
         let target = format!("before revision {before}");
         let operation = AdminOperation::new(by, "History", &target, Outcome::Deleted);
         self.commit(Task::AuditedCompact(before, operation), None)
-            .await
-            .map(drop)
+            .await?;
+        self.discard_staged_restore().await
     }
 
     /// Records an admin operation in the audit log.

@@ -55,6 +55,7 @@ mod raft;
 pub mod sim;
 pub mod state;
 mod supervisor;
+mod version;
 pub mod watch;
 
 pub use cluster::members::{Member, Membership, Node, node_id};
@@ -70,4 +71,5 @@ pub use state::command::{
 };
 pub use state::digest::Digest;
 pub use state::idempotency::IdempotencyKey;
+pub use version::{ClusterVersion, NewerFormat};
 pub use watch::{Batch, ResourceChange, RevisionUnavailable, StoreEvent, Watch};

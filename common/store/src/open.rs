@@ -17,7 +17,7 @@ use crate::cluster::peer::transport::PeerTransport;
 use crate::cluster::rollback_check::PeerAcks;
 use crate::cluster::status::StopReason;
 use crate::config::{RaftTimeouts, StoreConfig};
-use crate::disk::codec::{self, CodecError};
+use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;
 use crate::disk::writer::{DiskTask, DiskWriter};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
@@ -44,7 +44,7 @@ const SINGLE_NODE_TIMEOUTS: RaftTimeouts = RaftTimeouts {
 
 /// The node that owns a data directory.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Owner {
+pub(crate) struct Owner {
     node: u64,
     name: String,
 }
@@ -240,13 +240,8 @@ fn claim_data_dir(
             .and_then(|()| disk.sync())
             .map_err(|error| OpenError::from_io(path, &error));
     };
-    let owner: Owner = codec::decode(owner).map_err(|error| match error {
-        CodecError::Version(_) => OpenError::from_io(path, &error.into()),
-        error => OpenError::Corrupt {
-            path: path.to_owned(),
-            reason: format!("owner: {error}"),
-        },
-    })?;
+    let owner: Owner =
+        codec::decode(owner).map_err(|error| OpenError::from_io(path, &error.into()))?;
     if owner == local_owner {
         return Ok(());
     }
@@ -403,7 +398,8 @@ mod tests {
             };
             claim_data_dir(&disk, &scan, &config, dir.path()).unwrap_err()
         };
-        assert!(matches!(claim_error(vec![2, 1]), OpenError::Config(_)));
+        assert!(matches!(claim_error(vec![2, 1]), OpenError::Io { .. }));
+        assert!(matches!(claim_error(vec![4, 1]), OpenError::Newer { .. }));
         assert!(matches!(claim_error(Vec::new()), OpenError::Corrupt { .. }));
     }
 }

@@ -23,6 +23,7 @@ use crate::state::command::Committed;
 use crate::state::digest::Digest;
 use crate::state::idempotency::{IdempotencyCache, IdempotencyKey};
 use crate::state::resources::ResourceSet;
+use crate::version::ClusterVersion;
 
 /// Epoch of a cluster that has never been restored from a backup.
 pub(crate) const FIRST_EPOCH: u64 = 1;
@@ -32,6 +33,7 @@ pub(crate) const FIRST_EPOCH: u64 = 1;
 pub(crate) struct State {
     pub(crate) revision: Revision,
     pub(crate) epoch: u64,
+    pub(crate) cluster_version: ClusterVersion,
     pub(crate) resources: ResourceSet,
     pub(crate) metadata: OrdMap<String, Bytes>,
     pub(crate) idempotency_cache: IdempotencyCache,
@@ -66,6 +68,7 @@ impl Default for State {
         Self {
             revision: Revision::ZERO,
             epoch: FIRST_EPOCH,
+            cluster_version: ClusterVersion::default(),
             resources: ResourceSet::default(),
             metadata: OrdMap::new(),
             idempotency_cache: IdempotencyCache::default(),
@@ -107,6 +110,11 @@ impl View {
     /// Returns the epoch, which starts at 1 and increases with every restore from a backup.
     pub fn epoch(&self) -> u64 {
         self.0.epoch
+    }
+
+    /// Returns the cluster version. A restore does not change it.
+    pub fn cluster_version(&self) -> ClusterVersion {
+        self.0.cluster_version
     }
 
     /// Returns a hash of the revision, epoch, resources and audit log. It is equal on all nodes

@@ -1,9 +1,14 @@
 //! Encoding for the log, snapshots and peer messages: one format version byte followed by postcard.
+//!
+//! postcard is positional, so any change to an encoded type is a new format and needs a new
+//! [`ClusterVersion`](crate::ClusterVersion). A test compares the types with `formats/`.
 
 use std::io;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+use crate::version::NewerFormat;
 
 /// Format version that this build writes.
 const VERSION: u8 = 3;
@@ -15,17 +20,31 @@ const INITIAL_BUFFER_BYTES: usize = 2048;
 pub(crate) enum CodecError {
     #[error("empty input")]
     Empty,
-    #[error("unsupported format version {0} (this build reads version {VERSION})")]
-    Version(u8),
-    #[error("failed to decode: {0}")]
-    Postcard(postcard::Error),
-    #[error("{0} trailing bytes")]
-    TrailingBytes(usize),
+    #[error("failed to encode: {0}")]
+    Encode(postcard::Error),
+    #[error("format version {0} is from a development build; this build reads version {VERSION}")]
+    Obsolete(u8),
+    /// The log, snapshots and peer messages are verified by a checksum or by TLS before they are
+    /// decoded. A value that does not decode is therefore intact, and has a newer format.
+    #[error(transparent)]
+    Newer(NewerFormat),
+}
+
+impl CodecError {
+    fn newer(detail: String) -> Self {
+        Self::Newer(NewerFormat(detail))
+    }
 }
 
 impl From<CodecError> for io::Error {
     fn from(error: CodecError) -> Self {
-        Self::new(io::ErrorKind::InvalidData, error)
+        match error {
+            CodecError::Newer(newer) => newer.into(),
+            CodecError::Obsolete(_) => Self::other(error),
+            CodecError::Empty | CodecError::Encode(_) => {
+                Self::new(io::ErrorKind::InvalidData, error)
+            }
+        }
     }
 }
 
@@ -37,7 +56,7 @@ impl From<CodecError> for io::Error {
 pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     let mut bytes = Vec::with_capacity(INITIAL_BUFFER_BYTES);
     bytes.push(VERSION);
-    postcard::to_extend(value, bytes).map_err(CodecError::Postcard)
+    postcard::to_extend(value, bytes).map_err(CodecError::Encode)
 }
 
 /// Decodes the output of [`encode`].
@@ -49,7 +68,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError>
     if rest.is_empty() {
         Ok(value)
     } else {
-        Err(CodecError::TrailingBytes(rest.len()))
+        Err(CodecError::newer(format!("{} trailing bytes", rest.len())))
     }
 }
 
@@ -60,9 +79,9 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError>
 pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), CodecError> {
     match bytes.split_first() {
         None => Err(CodecError::Empty),
-        Some((&VERSION, contents)) => {
-            postcard::take_from_bytes(contents).map_err(CodecError::Postcard)
-        }
-        Some((&version, _)) => Err(CodecError::Version(version)),
+        Some((&VERSION, contents)) => postcard::take_from_bytes(contents)
+            .map_err(|error| CodecError::newer(format!("unknown field or variant: {error}"))),
+        Some((&version @ ..VERSION, _)) => Err(CodecError::Obsolete(version)),
+        Some((version, _)) => Err(CodecError::newer(format!("unknown encoding {version}"))),
     }
 }

@@ -21,7 +21,10 @@ use crate::disk::frame::{HEADER_BYTES, Scan, decode_record, encode_record, inval
 use crate::disk::fs::{sync_and_drop_cache, sync_directory};
 use crate::disk::{DiskWrite, LogScan, Slot};
 use crate::error::OpenError;
+use crate::version::NewerFormat;
 
+/// Name of the only tree.
+const TREE: &str = "raft";
 /// Maximum number of record bytes in one sled value.
 const CHUNK_BYTES: usize = 4096;
 /// Approximate limit on the bytes that sled writes between two syncs. Must be below sled's 512 KiB
@@ -63,8 +66,9 @@ impl SledDisk {
         std::fs::create_dir_all(dir).map_err(|error| io_open_error(dir, &error))?;
         let path = dir.join("db");
         let db = open_database(dir, &path)?;
+        check_trees(&db).map_err(|error| OpenError::from_io(dir, &error.into()))?;
         let tree = db
-            .open_tree("raft")
+            .open_tree(TREE)
             .map_err(|error| sled_open_error(dir, &error))?;
         let file = File::open(&path).map_err(|error| io_open_error(&path, &error))?;
         let disk = Self { tree, db, file };
@@ -273,6 +277,15 @@ fn open_database(dir: &Path, file: &Path) -> Result<sled::Db, OpenError> {
             }
             opened => return opened.map_err(|error| sled_open_error(dir, &error)),
         }
+    }
+}
+
+/// Checks that the database has no tree that this build would ignore.
+fn check_trees(db: &sled::Db) -> Result<(), NewerFormat> {
+    let is_unknown = |name: &sled::IVec| *name != db.name() && name.as_ref() != TREE.as_bytes();
+    match db.tree_names().into_iter().find(is_unknown) {
+        Some(name) => Err(NewerFormat(format!("unknown tree {}", name.escape_ascii()))),
+        None => Ok(()),
     }
 }
 

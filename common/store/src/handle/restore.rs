@@ -44,6 +44,25 @@ impl Store {
         self.commit(Task::Restore(step), None).await.map(drop)
     }
 
+    /// Frees the parts of an unfinished restore, which otherwise stay in memory and in every
+    /// snapshot.
+    pub(super) async fn discard_staged_restore(&self) -> Result<(), Error> {
+        let staged = self
+            .view()
+            .state()
+            .staged
+            .as_ref()
+            .map(|staged| staged.restore);
+        let Some(restore) = staged else { return Ok(()) };
+        match self.commit(Task::DiscardRestore(restore), None).await {
+            Err(error @ Error::Rejected(_)) => {
+                tracing::warn!(%error, "failed to discard an unfinished restore");
+                Ok(())
+            }
+            result => result.map(drop),
+        }
+    }
+
     /// Installs a staged backup as one new revision in a new epoch. The new epoch signals to zones
     /// that the change is intentional and not data loss.
     ///

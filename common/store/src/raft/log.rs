@@ -473,9 +473,7 @@ fn read_entry(disk: &dyn Disk, index: u64) -> io::Result<Option<Entry>> {
     let Some(record) = disk.read(index)? else {
         return Ok(None);
     };
-    let entry: Entry = codec::decode(&record).map_err(|error| {
-        invalid_data(format!("record {index} is not a valid log entry: {error}"))
-    })?;
+    let entry: Entry = codec::decode(&record)?;
     if entry.log_id.index == index {
         Ok(Some(entry))
     } else {
@@ -491,7 +489,10 @@ fn decode_slot<T: serde::de::DeserializeOwned>(
     name: &str,
 ) -> io::Result<Option<T>> {
     let decode = |bytes: &Vec<u8>| {
-        codec::decode(bytes).map_err(|error| invalid_data(format!("{name}: {error}")))
+        codec::decode(bytes).map_err(|error| match error {
+            codec::CodecError::Empty => invalid_data(format!("{name}: {error}")),
+            error => error.into(),
+        })
     };
     bytes.map(decode).transpose()
 }

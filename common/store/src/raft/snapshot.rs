@@ -3,7 +3,7 @@
 
 pub(crate) mod encrypted;
 mod file;
-mod format;
+pub(crate) mod format;
 pub(crate) mod framing;
 mod receiver;
 

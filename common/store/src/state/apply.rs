@@ -70,6 +70,22 @@ pub(crate) fn apply(state: &mut State, command: &LogCommand) -> Result<AppliedCo
                 Effect::Compact(*before, Some(batch)),
             ))
         }
+        Task::RaiseClusterVersion { version, by } => {
+            let mut effect = Effect::None;
+            if *version > state.cluster_version {
+                state.cluster_version = *version;
+                if let Some(by) = by {
+                    let name = version.to_string();
+                    let raised = AdminOperation::new(by, "ClusterVersion", &name, Outcome::Updated);
+                    effect = Effect::Batch(record_admin_operation(state, command, &raised));
+                }
+            }
+            Ok(applied_command(state, effect))
+        }
+        Task::DiscardRestore(restore) => {
+            state.staged.take_if(|staged| staged.restore == *restore);
+            Ok(applied_command(state, Effect::None))
+        }
     }
 }
 

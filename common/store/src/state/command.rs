@@ -9,6 +9,7 @@ pub use torii_resource::Outcome;
 use torii_resource::{CompactMap, Resource, ResourceKey, Revision, Stamp};
 
 use crate::state::idempotency::IdempotencyKey;
+use crate::version::ClusterVersion;
 
 /// Precondition on the current state of a key. If it fails, the whole proposal is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +87,7 @@ pub(crate) struct LogCommand {
     pub(crate) idempotency_key: Option<IdempotencyKey>,
 }
 
-/// Operation carried by a [`LogCommand`].
+/// Operation carried by a [`LogCommand`]. Variants are encoded by position, so add new ones last.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// Changes resources and metadata.
@@ -100,6 +101,30 @@ pub(crate) enum Task {
     Audit(AdminOperation),
     /// Discards history before a revision and records this in the audit log.
     AuditedCompact(Revision, AdminOperation),
+    /// Raises the cluster version.
+    RaiseClusterVersion {
+        version: ClusterVersion,
+        /// Actor recorded in the audit log. If `None`, no revision is created.
+        by: Option<String>,
+    },
+    /// Discards the staged parts of the restore with this ID.
+    DiscardRestore(u64),
+}
+
+impl Task {
+    /// Returns the cluster version from which this task may be written to the log.
+    pub(crate) fn required_version(&self) -> ClusterVersion {
+        match self {
+            Self::Propose(_)
+            | Self::Restore(RestoreStep::Stage { .. } | RestoreStep::Install { .. })
+            | Self::Compact(_)
+            | Self::Audit(_)
+            | Self::AuditedCompact(..)
+            // Its proposer checks the members instead.
+            | Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
+            Self::DiscardRestore(_) => ClusterVersion::V2,
+        }
+    }
 }
 
 /// Audited operation on the store itself rather than on a resource.

@@ -2,7 +2,8 @@
 //!
 //! A file consists of a magic number, a length-prefixed header, one encrypted LZ4 frame, and a
 //! CRC-32 of all of these. The frame holds length-prefixed values: a table of contents, resources,
-//! cached idempotent results, audit records, any staged restore, and recent batches.
+//! cached idempotent results, audit records, any staged restore, and recent batches. In format 5, the
+//! cluster version precedes them.
 
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
 use std::sync::Arc;
@@ -23,9 +24,12 @@ use crate::sim::failpoint;
 use crate::state::audit::AuditLog;
 use crate::state::digest::Digest;
 use crate::state::{Staged, State};
+use crate::version::{ClusterVersion, NewerFormat};
 use crate::watch::RetainedBatches;
 
-const MAGIC: &[u8; 8] = b"TORIISN4";
+const MAGIC: &[u8; 8] = b"TORIISN5";
+/// The format that is written at cluster version 1.
+const MAGIC_V1: &[u8; 8] = b"TORIISN4";
 
 /// Contents of a snapshot: the state and its history.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -38,7 +42,7 @@ pub(crate) struct SnapshotContents {
 
 /// Table of contents, which precedes the other values.
 #[derive(Serialize, Deserialize)]
-struct TableOfContents {
+pub(crate) struct TableOfContents {
     revision: Revision,
     epoch: u64,
     metadata: Vec<(String, Bytes)>,
@@ -95,10 +99,15 @@ pub(super) fn write(
         }),
         hasher: crc32fast::Hasher::new(),
     };
-    output.write_all(MAGIC)?;
+    let version = data.state.cluster_version;
+    let is_v1 = version == ClusterVersion::V1;
+    output.write_all(if is_v1 { MAGIC_V1 } else { MAGIC })?;
     write_value(&mut output, meta)?;
     let encryptor = EncryptingWriter::new(&mut output, keys, &encryption_context(meta)?);
     let mut frame = FrameEncoder::new(encryptor);
+    if !is_v1 {
+        write_value(&mut frame, &version)?;
+    }
     write_contents(&mut frame, data)?;
     failpoint::kill_if_enabled("snapshot-write");
     frame.finish()?.finish()?;
@@ -166,12 +175,20 @@ pub(super) fn load(
     keys: &StoreKeys,
 ) -> io::Result<(SnapshotMeta, SnapshotContents)> {
     let (meta, input) = open(dir, name)?;
+    let mut magic = [0; 8];
+    dir.open(name)?.read_exact(&mut magic)?;
     let mut frame = FrameDecoder::new(DecryptingReader::new(
         input,
         keys,
         &encryption_context(&meta)?,
     ));
-    Ok((meta, read_contents(&mut frame)?))
+    let version = match &magic {
+        MAGIC_V1 => ClusterVersion::V1,
+        _ => read_value(&mut frame)?,
+    };
+    let mut contents = read_contents(&mut frame)?;
+    contents.state.cluster_version = version;
+    Ok((meta, contents))
 }
 
 /// Verifies a snapshot's checksum and reads its unencrypted header.
@@ -256,10 +273,9 @@ fn verify(input: &mut BufReader<File>) -> io::Result<u64> {
     };
     let mut magic = [0; 8];
     input.read_exact(&mut magic)?;
-    if &magic != MAGIC {
-        return Err(invalid_data(
-            "the file is not a snapshot, or its format is not supported by this version",
-        ));
+    NewerFormat::check_magic(&magic, MAGIC)?;
+    if ![MAGIC, MAGIC_V1].contains(&&magic) {
+        return Err(invalid_data("the file is not a snapshot"));
     }
     checksum.write_all(&magic)?;
     io::copy(&mut input.take(length - MAGIC.len() as u64), &mut checksum)?;

@@ -15,10 +15,17 @@ const MAX_PREALLOC_BYTES: usize = 64 << 10;
 /// # Errors
 /// Returns an error if writing to `output` fails.
 pub(crate) fn write_value<T: Serialize>(output: &mut impl Write, value: &T) -> io::Result<()> {
-    let bytes = codec::encode(value).map_err(io::Error::other)?;
+    write_frame(output, &codec::encode(value).map_err(io::Error::other)?)
+}
+
+/// Writes `bytes` after their length, as four little-endian bytes.
+///
+/// # Errors
+/// Returns an error if writing to `output` fails.
+pub(crate) fn write_frame(output: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     output.write_all(&length.to_le_bytes())?;
-    output.write_all(&bytes)
+    output.write_all(bytes)
 }
 
 /// Reads a value written by [`write_value`].
@@ -26,6 +33,14 @@ pub(crate) fn write_value<T: Serialize>(output: &mut impl Write, value: &T) -> i
 /// # Errors
 /// Returns `InvalidData` if the value cannot be decoded, and `UnexpectedEof` if it is truncated.
 pub(crate) fn read_value<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<T> {
+    Ok(codec::decode(&read_frame(input)?)?)
+}
+
+/// Reads the bytes written by [`write_frame`].
+///
+/// # Errors
+/// Returns `UnexpectedEof` if they are truncated.
+pub(crate) fn read_frame(input: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length);
@@ -35,7 +50,7 @@ pub(crate) fn read_value<T: DeserializeOwned>(input: &mut impl Read) -> io::Resu
     if read < length as usize {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    codec::decode(&bytes).map_err(|error| invalid_data(&error.to_string()))
+    Ok(bytes)
 }
 
 /// Builds an `InvalidData` error.
