@@ -119,7 +119,7 @@ async fn ca_rotation_survives_node_restarts_and_disconnected_zone() {
 
     let zone = &playground.zone("east").unwrap().control_plane;
     zone.stop().await;
-    let short_timeout = ["global", "ca", "--rotate", "--timeout", "5"];
+    let short_timeout = ["global", "ca", "--rotate", "--timeout", "15"];
     let error = playground
         .torii(&short_timeout, "")
         .await

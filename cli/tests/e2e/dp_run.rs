@@ -169,9 +169,12 @@ async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
         arguments.extend(["--valid-for", valid_for]);
         playground.torii_in(ZONE, &arguments, "").await.unwrap()
     };
-    let short = token("15s").await;
+    // Stop first, so that the drain does not use up the token's lifetime.
+    gateway.stop().await;
+    let short = token("30s").await;
+    let expired_at = tokio::time::Instant::now() + Duration::from_secs(31);
     std::fs::write(&file, &short).unwrap();
-    gateway.restart().await.unwrap();
+    gateway.start().await.unwrap();
     playground
         .apply_and_wait(&route_with_header("x-change", "one"))
         .await
@@ -182,7 +185,7 @@ async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
 
     let pid = gateway.id().await;
     std::fs::write(&file, token("720h").await).unwrap();
-    tokio::time::sleep(Duration::from_secs(16)).await;
+    tokio::time::sleep_until(expired_at).await;
     // Restart the zone, as in an upgrade, so that every proxy must authenticate again.
     let zone = &playground.zone(ZONE).unwrap().control_plane;
     zone.restart().await.unwrap();

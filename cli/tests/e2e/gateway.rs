@@ -175,14 +175,18 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
         .await
         .unwrap();
     wait_for_change_header(&playground, "a route change is still served", "after").await;
-    let status = playground.status().await.unwrap();
-    let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
-    assert!(
+    // The proxy is pending until its ACK of the route is reported.
+    wait_until("status still reports the NACK", DEADLINE, || async {
+        let status = playground.status().await.unwrap();
+        let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
         proxies
             .iter()
-            .any(|proxy| proxy.state == ProxyState::Rejected && !proxy.rejections.is_empty()),
-        "{proxies:?}"
-    );
+            .any(|proxy| proxy.state == ProxyState::Rejected && !proxy.rejections.is_empty())
+            .then_some(())
+            .ok_or_else(|| format!("{proxies:?}"))
+    })
+    .await
+    .unwrap();
 
     playground.apply_and_wait(&gateway()).await.unwrap();
     let status = playground.status().await.unwrap();

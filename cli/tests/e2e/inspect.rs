@@ -127,6 +127,8 @@ async fn global_forwards_queries_to_proxy_zone() {
     let playground = Playground::start(options.nodes(3).zones(&["east", "west"]))
         .await
         .unwrap();
+    // `--wait` skips a zone whose status has not reached the node yet.
+    playground.wait_for_proxies().await.unwrap();
     playground
         .apply_and_wait(&route_with_header("x-change", "one"))
         .await

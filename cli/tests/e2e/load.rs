@@ -148,8 +148,13 @@ impl Shared {
         *self.allowed.lock().unwrap() = states.map(State::clone);
     }
 
-    fn is_allowed(&self, matches: impl Fn(&State) -> bool) -> bool {
-        self.allowed.lock().unwrap().iter().any(matches)
+    fn allowed(&self) -> [State; 2] {
+        self.allowed.lock().unwrap().clone()
+    }
+
+    /// Returns whether a state matches that was allowed at the start of a request, or is now.
+    fn is_allowed(&self, at_start: &[State; 2], matches: impl Fn(&State) -> bool) -> bool {
+        at_start.iter().chain(&self.allowed()).any(matches)
     }
 }
 
@@ -160,11 +165,12 @@ async fn run_http_client(shared: Arc<Shared>, url: String) {
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !shared.stop.load(Ordering::Relaxed) {
         ticker.tick().await;
+        let at_start = shared.allowed();
         let result = match probe.get(&url, Some(HOST)).await {
             Err(error) => Err(error),
             Ok(response) => {
                 let header = response.header("x-change");
-                let is_expected = shared.is_allowed(|state| {
+                let is_expected = shared.is_allowed(&at_start, |state| {
                     response.status.as_u16() == 200
                         && response.body == state.backend
                         && header == state.header.to_string()
@@ -196,10 +202,11 @@ async fn run_tls_client(
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !shared.stop.load(Ordering::Relaxed) {
         ticker.tick().await;
+        let at_start = shared.allowed();
         let result = match request_over_tls(&connector, address).await {
             Err(error) => Err(format!("TLS: {error}")),
             Ok((status, presented)) => {
-                let is_expected = shared.is_allowed(|state| {
+                let is_expected = shared.is_allowed(&at_start, |state| {
                     status == 200 && certificates[state.certificate] == presented
                 });
                 is_expected

@@ -12,7 +12,7 @@ use crate::leader::route_document;
 use crate::{DEADLINE, without_envoy};
 
 /// Logged by a node that exits because it was removed.
-const REMOVED_MESSAGE: &str = "is not a member of this cluster";
+pub(crate) const REMOVED_MESSAGE: &str = "is not a member of this cluster";
 
 /// Waits until the cluster consists of exactly these voters, all reachable and caught up.
 pub(crate) async fn wait_for_members(playground: &Playground, names: &[&str]) -> Vec<MemberInfo> {
@@ -30,6 +30,18 @@ pub(crate) async fn wait_for_members(playground: &Playground, names: &[&str]) ->
     })
     .await
     .unwrap()
+}
+
+/// Waits until status names this node as the leader. A follower learns of a transfer late.
+pub(crate) async fn wait_for_leader(playground: &Playground, node: usize) {
+    wait_until("status names the new leader", DEADLINE, || async {
+        let leader = playground.leader().await.unwrap();
+        (leader == node)
+            .then_some(())
+            .ok_or_else(|| format!("node {leader} is the leader"))
+    })
+    .await
+    .unwrap();
 }
 
 async fn members_error(playground: &Playground, arguments: &[&str]) -> String {
@@ -64,7 +76,7 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
 
     let transfer = ["global", "members", "transfer-leader", "global-3"];
     playground.torii(&transfer, "").await.unwrap();
-    assert_eq!(playground.leader().await.unwrap(), 2);
+    wait_for_leader(&playground, 2).await;
     let duplicate_error = members_error(&playground, &["add", "global-2=127.0.0.99"]).await;
     assert!(
         duplicate_error.contains("is already running at"),

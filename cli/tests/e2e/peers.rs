@@ -65,11 +65,10 @@ async fn removed_node_certificate_is_rejected() {
 
     let remove = ["global", "members", "remove", "global-3"];
     playground.torii(&remove, "").await.unwrap();
-    let next = tokio::time::timeout(DEADLINE, updates.message()).await;
-    assert!(
-        !matches!(next.unwrap(), Ok(Some(_))),
-        "the open stream must be closed"
-    );
+    // Updates from before the removal may still be unread.
+    let closed = async { while let Ok(Some(_)) = updates.message().await {} };
+    let closed = tokio::time::timeout(DEADLINE, closed).await;
+    closed.expect("the open stream must be closed");
     let assert_denied = |code: Code| assert_eq!(code, Code::PermissionDenied);
     assert_denied(watch_status().await.unwrap_err().code());
     let mut raft = RaftPeerClient::new(channel.clone());
@@ -206,7 +205,7 @@ async fn restarted_node_follows_leader_that_joined_while_it_was_down() {
     let new_node = playground.join().await.unwrap();
     let transfer = ["global", "members", "transfer-leader", "global-4"];
     playground.torii(&transfer, "").await.unwrap();
-    assert_eq!(playground.leader().await.unwrap(), new_node);
+    crate::members::wait_for_leader(&playground, new_node).await;
     playground
         .apply(&route_document("meanwhile", 1))
         .await

@@ -24,6 +24,17 @@ async fn check_status(playground: &Playground) -> Result<String, PlaygroundError
     playground.torii(&["status", "--check"], "").await
 }
 
+/// Waits until the output of `torii status` contains `expected`.
+async fn wait_for_status(playground: &Playground, expected: &str) {
+    wait_until(expected, DEADLINE, || async {
+        let status = playground.torii(&["status"], "").await;
+        let status = status.map_err(|error| error.to_string())?;
+        status.contains(expected).then_some(()).ok_or(status)
+    })
+    .await
+    .unwrap();
+}
+
 /// Applies a route change with `--wait`.
 async fn apply_change(
     playground: &Playground,
@@ -65,6 +76,8 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
     playground.global(0).unwrap().restart().await.unwrap();
     playground.wait_zone_ready("west").await.unwrap();
     playground.wait_global_ready(0).await.unwrap();
+    // `--wait` skips a zone that has not reconnected yet.
+    wait_for_status(&playground, "zone west, default/gateway-west: disconnected").await;
     let stderr = expect_exit_code(3, apply_change(&playground, "two", "15s").await);
     assert!(
         stderr.contains("zone west, default/gateway-west: disconnected"),
@@ -91,6 +104,8 @@ async fn gracefully_stopped_gateway_is_not_expected() {
     assert!(!output.contains("gateway-west"), "{output}");
     check_status(&playground).await.unwrap();
     playground.gateway("east").unwrap().stop().await;
+    // The zone deregisters the gateway after a delay.
+    wait_for_status(&playground, "no gateway serves").await;
     let stderr = expect_exit_code(3, apply_change(&playground, "two", "5s").await);
     assert!(stderr.contains("no gateway serves"), "{stderr}");
     expect_exit_code(3, check_status(&playground).await);
@@ -380,18 +395,13 @@ async fn crashed_sidecar_fails_only_changes_that_select_it() {
         .proxy("east", "worker", &dataplane)
         .await
         .unwrap();
-    let wait_for = async |expected: &str| {
-        wait_until(expected, DEADLINE, || async {
-            let status = playground.torii(&["status"], "").await;
-            let status = status.map_err(|error| error.to_string())?;
-            status.contains(expected).then_some(()).ok_or(status)
-        })
-        .await
-        .unwrap();
-    };
-    wait_for("default/worker").await;
+    wait_for_status(&playground, "default/worker").await;
     sidecar.kill9().await;
-    wait_for("error: zone east, default/worker: disconnected").await;
+    wait_for_status(
+        &playground,
+        "error: zone east, default/worker: disconnected",
+    )
+    .await;
 
     let output = apply_change(&playground, "one", "60s").await.unwrap();
     assert!(

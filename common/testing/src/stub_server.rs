@@ -183,6 +183,7 @@ impl StubServer {
 
 /// Returns a URL on which nothing listens.
 pub async fn unreachable_url() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    // On 127.0.0.1, another test's server could take the released port.
+    let listener = TcpListener::bind("127.0.0.254:0").await.unwrap();
     format!("http://{}", listener.local_addr().unwrap())
 }

@@ -343,6 +343,8 @@ async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
         callers,
         requests: all_requests(),
     });
+    // The zone's report of the last write would otherwise count as a change.
+    playground.wait_for_proxies().await.unwrap();
     let before = state(&playground).await;
     let rejected = table.find_mismatches(false).await;
     let leaks = existence_leaks(&table.ports).await;

@@ -11,11 +11,11 @@ use super::tls::Connection;
 use super::{backend, protocols, start_playground, stop_playground};
 use crate::DEADLINE;
 
-/// Mesh setting that makes workload certificates expire after 5 s.
+/// Mesh setting that makes workload certificates expire after 10 s, 2 s after their renewal.
 const SHORT_CERT_LIFETIME: &str = "
       dpCert:
         rotation:
-          expiration: 5s
+          expiration: 10s
 ";
 
 /// ExternalServices of the mesh that uses a zone egress, with a permission and routes for them.

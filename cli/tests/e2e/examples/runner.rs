@@ -141,7 +141,10 @@ impl ExampleRunner {
             let status = process.child.exit_status();
             if let Some(status) = status.filter(|status| !status.success()) {
                 let log = read_lossy(&process.log);
-                panic!("{}: {status}\n{log}", process.command);
+                // A guide may remove a node that it has added, which makes the node exit.
+                let was_removed = process.command.contains("--join")
+                    && log.contains(crate::members::REMOVED_MESSAGE);
+                assert!(was_removed, "{}: {status}\n{log}", process.command);
             }
         }
     }

@@ -68,6 +68,19 @@ async fn check_ingress_failover(playground: &Playground, runner: &mut ExampleRun
         .await;
     start_proxy(playground, runner, "west", "second.yaml", "ingress.token").await;
     wait_for_advertised(playground, "second", true).await;
+    // An ingress is advertised before it listens, and other zones learn of it later.
+    let second = SocketAddr::from((playground.layout().zone_address(1), 10_003));
+    crate::wait_for_port(second).await;
+    wait_until("the gateway has the second ingress", DEADLINE, || async {
+        let gateway = "stock/stock-gateway-east";
+        let inspect = ["inspect", "proxy", gateway, "--type", "clusters"];
+        let clusters = playground.torii(&inspect, "").await;
+        let clusters = clusters.map_err(|error| error.to_string())?;
+        let has_endpoint = clusters.contains(&format!("{second}::"));
+        has_endpoint.then_some(()).ok_or(clusters)
+    })
+    .await
+    .unwrap();
     runner.kill("proxies/ingress.yaml").await;
     for _ in 0..50 {
         assert_eq!(send_request(playground).await.unwrap(), "orders from west");

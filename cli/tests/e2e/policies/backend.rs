@@ -13,7 +13,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 
 /// Length of the `/big` response body in bytes.
@@ -47,7 +47,11 @@ struct State {
 
 impl Backend {
     pub(super) async fn start(address: SocketAddr) -> Self {
-        let listener = TcpListener::bind(address).await.unwrap();
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind(address).unwrap();
+        // One test opens 1,100 connections at once. Those that overflow the backlog stall for seconds.
+        let listener = socket.listen(2048).unwrap();
         let backend = Self {
             address,
             state: Arc::new(State {

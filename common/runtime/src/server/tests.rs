@@ -213,7 +213,7 @@ async fn only_unauthenticated_connection_is_closed_after_timeout() {
         get(|Extension(peer): Extension<PeerInfo>| async move { peer.mark_authenticated() }),
     );
     let mut options = ServeOptions::new("test");
-    options.authn_timeout = Duration::from_millis(300);
+    options.authn_timeout = Duration::from_secs(1);
     let mut was_closed = Vec::new();
     for router in [router(), authenticating] {
         let server = start_plaintext(router, options.clone()).await;

@@ -1,8 +1,10 @@
 //! Starts and stops an Envoy process.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 
 use tempfile::TempDir;
 
@@ -55,13 +57,18 @@ impl Drop for Envoy {
     }
 }
 
-/// Returns a port of `address` that was free at the time of the call.
+/// Returns a port of `address` that was free at the time of the call, and that no earlier call
+/// returned. The kernel may pick a released port again.
 pub(crate) fn free_port(address: Ipv4Addr) -> u16 {
-    let listener = TcpListener::bind((address, 0)).expect("failed to bind");
-    listener
-        .local_addr()
-        .expect("listener has an address")
-        .port()
+    static RETURNED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    loop {
+        let listener = TcpListener::bind((address, 0)).expect("failed to bind");
+        let bound = listener.local_addr().expect("listener has an address");
+        let mut returned = RETURNED.lock().expect("lock is not poisoned");
+        if returned.insert(bound.port()) {
+            return bound.port();
+        }
+    }
 }
 
 fn bootstrap_yaml(server: SocketAddr, api: &str) -> String {

@@ -77,7 +77,8 @@ impl Fixture {
         let definitions = fixture.exec(Path::new(TORII_KUBE), "crds", "").unwrap();
         fixture.kubectl("create -f -", &definitions).unwrap();
         let established = "wait crd --all --for=condition=Established";
-        fixture.kubectl(established, "").unwrap();
+        // `kubectl wait` gives up after 30 s, and some versions fail on a CRD without conditions.
+        fixture.wait_for(|| fixture.kubectl(established, ""), |_| true);
         fixture.apply(MANIFESTS);
         fixture
     }

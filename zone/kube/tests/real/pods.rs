@@ -166,7 +166,10 @@ fn withheld_ca_key_is_reported_and_sidecar_is_not_ready_until_it_arrives() {
         || fixture.kubectl(events, ""),
         |text| text.contains("torii.io/zones"),
     );
-    assert_eq!(fixture.diagnostics(20, "/healthy").unwrap(), "yes\n");
+    fixture.wait_for(
+        || fixture.diagnostics(20, "/healthy"),
+        |body| body == "yes\n",
+    );
     assert_eq!(fixture.diagnostics(20, "/ready").unwrap(), "no\n");
 
     // A label value cannot contain a comma.

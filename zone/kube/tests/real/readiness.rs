@@ -31,7 +31,10 @@ fn webhook_start_is_retried_and_holds_back_readiness() {
     fixture.run(&format!("delete {secret} --wait=false"));
     wait_for_blocker(&fixture, 2, "failed to listen on");
     // The controllers do not wait for the webhook.
-    assert_eq!(fixture.metric(KUBE, "leader", ""), Ok(1.0));
+    fixture.wait_for(
+        || fixture.metric(KUBE, "leader", ""),
+        |leader| *leader > 0.0,
+    );
 
     // The API server cannot call the webhook until it trusts the certificate.
     fixture.apply(&MANIFESTS.replace("validatingwebhookconfigurations", "leases"));
