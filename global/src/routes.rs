@@ -315,6 +315,8 @@ impl GlobalRouteState {
                 } else {
                     self.shared.is_peer_connected(&node.name)
                 },
+                version: self.shared.node_versions(&node.name).0,
+                max_cluster_version: self.shared.node_versions(&node.name).1,
             })
             .collect();
         let mut zones = self.zones();
@@ -344,6 +346,8 @@ impl GlobalRouteState {
             role: "global".to_owned(),
             name: self.node.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            client_version: String::new(),
+            cluster_version: view.cluster_version().number(),
             cluster_id: cluster_id(&view).unwrap_or_default(),
             epoch: view.epoch(),
             revision: view.revision().0,

@@ -80,6 +80,7 @@ impl ShowStatus {
 
     async fn fetch(&self, client: &RestClient) -> Result<Status, Failure> {
         let mut status = client.status().await?;
+        status.set_client_version(env!("CARGO_PKG_VERSION"));
         if let Some(mesh) = &self.mesh {
             status.retain_mesh(mesh);
         }

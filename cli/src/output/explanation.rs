@@ -20,6 +20,9 @@ const LABEL_WIDTH: usize = 15;
 /// Maximum number of endpoints listed per backend.
 const MAX_ENDPOINTS: usize = 10;
 
+/// Shown for a value that a newer control plane returned.
+const UNKNOWN_VALUE: &str = "unknown to this version of the CLI";
+
 /// Renders the explanation.
 pub(crate) fn render(explanation: &Explanation, color: bool) -> String {
     let mut writer = ExplanationWriter {
@@ -97,6 +100,7 @@ impl ExplanationWriter {
                 let summary = TextStyle::Bad.apply("not served", self.color);
                 self.line("outcome", &summary, Some(reason));
             }
+            RequestOutcome::Unknown => self.line("outcome", UNKNOWN_VALUE, None),
             RequestOutcome::Answered(reply) => self.local_reply(reply),
             RequestOutcome::Forwarded(forwarded) => {
                 self.line(
@@ -126,6 +130,7 @@ impl ExplanationWriter {
         let (source, style) = match local_reply.by {
             ResponseSource::Route => ("direct response from the route", TextStyle::Good),
             ResponseSource::Gateway => ("the gateway's default response", TextStyle::Bad),
+            ResponseSource::Unknown => (UNKNOWN_VALUE, TextStyle::Warning),
             ResponseSource::Envoy => ("empty local reply from Envoy", TextStyle::Bad),
         };
         let status = style.apply(&local_reply.status.to_string(), self.color);
@@ -281,6 +286,7 @@ fn format_edit(edit: &EditTrace) -> String {
         EditKind::Set => format!("set {}: {value}", edit.name),
         EditKind::Add => format!("add {}: {value}", edit.name),
         EditKind::Default => format!("add {}: {value} if absent", edit.name),
+        EditKind::Unknown => format!("change {}: {UNKNOWN_VALUE}", edit.name),
         EditKind::Skip => format!("skip {}: the value is empty", edit.name),
     }
 }

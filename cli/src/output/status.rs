@@ -1,6 +1,8 @@
 //! Renders a control plane's status as tables. Unknown state is never shown as healthy.
 
-use torii_api_types::status::{ProxyState, ReportedNode, ReportedProxyType, ReportedZone, Status};
+use torii_api_types::status::{
+    ProxyState, ReportedNode, ReportedProxyType, ReportedZone, Status, product_version,
+};
 
 use super::issue;
 use super::table::TextTable;
@@ -21,14 +23,21 @@ pub(crate) fn render(status: &Status, color: bool) -> String {
 
 fn render_headline(status: &Status) -> String {
     // The cluster ID would make the line too long. It is available in JSON and YAML output.
-    format!(
-        "{} {}: revision {}, epoch {}, version {}\n",
+    let mut headline = format!(
+        "{} {}: revision {}, epoch {}, version {}",
         status.role,
         status.name,
         status.revision,
         status.epoch,
         or_unknown(&status.version)
-    )
+    );
+    if status.cluster_version > 0 {
+        headline = format!("{headline}, cluster version {}", status.cluster_version);
+    }
+    if !status.client_version.is_empty() {
+        headline = format!("{headline}, CLI {}", status.client_version);
+    }
+    headline + "\n"
 }
 
 fn or_unknown(text: &str) -> &str {
@@ -36,7 +45,7 @@ fn or_unknown(text: &str) -> &str {
 }
 
 fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
-    let mut table = TextTable::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE"], color);
+    let mut table = TextTable::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE", "VERSION"], color);
     let mut nodes: Vec<&ReportedNode> = nodes.iter().collect();
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
     for node in nodes {
@@ -55,6 +64,7 @@ fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
             (&node.address, None),
             (role, None),
             reachable,
+            (or_unknown(&node.version), None),
         ]);
     }
     render_unless_empty(&table)
@@ -97,13 +107,6 @@ fn render_zones(zones: &[ReportedZone], color: bool) -> String {
     render_unless_empty(&table)
 }
 
-/// A Torii zone appends its own version to the Kuma version that it is compatible with.
-pub(crate) fn product_version(version: &str) -> &str {
-    version
-        .split_once(".torii-")
-        .map_or(version, |(_, own)| own)
-}
-
 pub(crate) fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
     match zone.connected {
         None => UNKNOWN,
@@ -123,6 +126,7 @@ fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
             "SENT",
             "ACKNOWLEDGED",
             "ENVOY",
+            "AGENT",
         ],
         color,
     );
@@ -140,6 +144,7 @@ fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
                 (&sent, None),
                 (&acknowledged, None),
                 (or_unknown(&proxy.envoy_version), None),
+                (or_unknown(&proxy.agent_version), None),
             ]);
         }
     }

@@ -1,5 +1,9 @@
 //! Request and response bodies of the REST API, shared by servers and clients. The OpenAPI document
 //! is generated from these types, so their doc comments are user documentation.
+//!
+//! Clients and servers can differ by one minor version (decision 022). A new response field needs a
+//! default, and a response enum needs a fallback for unknown values. Requests reject unknown
+//! fields, so a client must omit a new field unless the user sets it.
 
 pub mod audit;
 pub mod batch;
@@ -17,6 +21,19 @@ pub mod resources;
 pub mod status;
 pub mod tokens;
 pub mod watch;
+
+use serde::de::value::StringDeserializer;
+use serde::{Deserialize, Deserializer};
+
+/// Deserializes an enum of names. A name from a later version becomes the default.
+fn known_or_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Default + Deserialize<'de>,
+{
+    let name = String::deserialize(deserializer)?;
+    Ok(T::deserialize(StringDeserializer::<D::Error>::new(name)).unwrap_or_default())
+}
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()

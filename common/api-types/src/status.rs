@@ -4,6 +4,7 @@
 mod evaluate;
 mod problem;
 mod scope;
+mod skew;
 mod sync_state;
 
 use std::collections::BTreeMap;
@@ -15,11 +16,12 @@ use utoipa::ToSchema;
 use torii_auth::Validity;
 use torii_proto::torii::status::v1 as wire;
 
-use crate::is_default;
+use crate::{is_default, known_or_default};
 
 pub use evaluate::proxy_problems;
 pub use problem::{ProblemCategory, ReportedProblem, Severity};
 pub use scope::ResourceScope;
+pub use skew::product_version;
 pub use sync_state::{at_revision, is_in_sync};
 
 /// Response to `GET /torii/status` on a global or zone control plane.
@@ -32,6 +34,12 @@ pub struct Status {
     pub name: String,
     /// Torii version.
     pub version: String,
+    /// Version of the CLI, which adds it to its output. Empty in a response.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub client_version: String,
+    /// The cluster version, which selects the formats that the global nodes write. 0 on a zone.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub cluster_version: u32,
     /// Cluster id. Empty if not yet known.
     pub cluster_id: String,
     /// Store epoch, which increases with every restore from a backup.
@@ -90,6 +98,12 @@ pub struct ReportedNode {
     pub leader: bool,
     /// Whether the responding node can reach it. `None` if unknown.
     pub reachable: Option<bool>,
+    /// Torii version. Empty if unknown.
+    #[serde(default)]
+    pub version: String,
+    /// The newest cluster version that the node supports. 0 if unknown.
+    #[serde(default)]
+    pub max_cluster_version: u32,
 }
 
 /// Status of a zone as seen by the global control plane.
@@ -182,6 +196,7 @@ pub struct ReportedProxy {
     /// `mesh/name` of its Dataplane.
     pub id: String,
     /// Current sync state.
+    #[serde(deserialize_with = "known_or_default")]
     pub state: ProxyState,
     /// Latest revision whose configuration was sent.
     pub sent: u64,
@@ -193,6 +208,9 @@ pub struct ReportedProxy {
     pub pending_reason: String,
     /// Envoy version. Empty if unknown.
     pub envoy_version: String,
+    /// Version of `torii dp run`, or `kuma-dp VERSION`. Empty if unknown.
+    #[serde(default)]
+    pub agent_version: String,
     /// Why the proxy is disconnected, or a note that Envoy is unresponsive. Otherwise empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
@@ -205,7 +223,7 @@ pub struct ReportedProxy {
     #[serde(default, skip_serializing_if = "is_default")]
     pub connected_since_unix_ms: u64,
     /// What the proxy does.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "known_or_default")]
     pub r#type: ReportedProxyType,
     /// The services of its inbounds or its gateway.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -313,6 +331,7 @@ impl From<wire::ProxyReport> for ReportedProxy {
                 .collect(),
             pending_reason: report.pending_reason,
             envoy_version: report.envoy_version,
+            agent_version: report.agent_version,
             reason: report.reason,
             disconnected_since_unix_ms: report.disconnected_since_unix_ms,
             connected_since_unix_ms: report.connected_since_unix_ms,

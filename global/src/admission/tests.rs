@@ -220,6 +220,7 @@ fn zone_cannot_be_deleted_until_all_nodes_report_status() {
         node: "n2".to_owned(),
         full: true,
         zones: Vec::new(),
+        ..NodeStatus::default()
     });
     assert!(remove().is_ok(), "no node reports the zone");
 }

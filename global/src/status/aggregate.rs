@@ -79,6 +79,8 @@ pub(crate) struct StatusAggregate {
     remote: BTreeMap<String, BTreeMap<String, ZoneState>>,
     /// Whether the status stream from each peer is currently up.
     peer_connected: BTreeMap<String, bool>,
+    /// The Torii version and newest supported cluster version of each connected peer.
+    peer_versions: BTreeMap<String, (String, u32)>,
 }
 
 impl StatusAggregate {
@@ -219,6 +221,8 @@ impl StatusAggregate {
     /// Applies a status update from another node.
     pub(crate) fn apply_peer_status(&mut self, status: NodeStatus) {
         self.peer_connected.insert(status.node.clone(), true);
+        let versions = (status.version, status.max_cluster_version);
+        self.peer_versions.insert(status.node.clone(), versions);
         let zones = self.remote.entry(status.node).or_default();
         if status.full {
             zones.clear();
@@ -232,6 +236,7 @@ impl StatusAggregate {
     /// reports them again.
     pub(crate) fn record_peer_disconnect(&mut self, node: &str) {
         self.remote.remove(node);
+        self.peer_versions.remove(node);
         self.peer_connected.insert(node.to_owned(), false);
     }
 
@@ -239,6 +244,12 @@ impl StatusAggregate {
     pub(crate) fn remove_peer(&mut self, node: &str) {
         self.remote.remove(node);
         self.peer_connected.remove(node);
+        self.peer_versions.remove(node);
+    }
+
+    /// Returns the Torii version of a connected peer and the newest cluster version that it supports.
+    pub(crate) fn peer_versions(&self, node: &str) -> Option<(String, u32)> {
+        self.peer_versions.get(node).cloned()
     }
 
     /// Returns whether the status stream from `node` is up, or `None` before the first attempt.

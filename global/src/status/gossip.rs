@@ -19,7 +19,7 @@ use torii_proto::torii::status::v1::{NodeStatus, WatchStatusRequest, ZoneReport}
 use torii_resource::Kind as _;
 use torii_resource::kinds::Zone;
 use torii_runtime::{Backoff, clock};
-use torii_store::{Member, Membership, View};
+use torii_store::{ClusterVersion, Member, Membership, View};
 
 use super::aggregate::{Connection, Disconnect, StatusAggregate};
 use crate::dial::Dialer;
@@ -152,6 +152,16 @@ impl SharedStatus {
         self.lock().is_peer_connected(node)
     }
 
+    /// Returns the Torii version of `node` and the newest cluster version that it supports. They are
+    /// empty and 0 if the node is unreachable.
+    pub(crate) fn node_versions(&self, node: &str) -> (String, u32) {
+        if self.is_local_node(node) {
+            let supported = ClusterVersion::supported().number();
+            return (env!("CARGO_PKG_VERSION").to_owned(), supported);
+        }
+        self.lock().peer_versions(node).unwrap_or_default()
+    }
+
     /// Checks that all other members report their status. Call this before treating a zone with
     /// unknown status as disconnected, because it may be connected to an unreachable node.
     pub(crate) fn check_all_peers_connected(
@@ -251,10 +261,13 @@ impl SharedStatus {
     /// `counter` of 0 yields the full status.
     fn changes_since(&self, counter: u64) -> (u64, NodeStatus) {
         let (latest, zones) = self.lock().local_changes_since(counter);
+        let (version, max_cluster_version) = self.node_versions(&self.node);
         let status = NodeStatus {
             node: self.node.to_string(),
             full: counter == 0,
             zones,
+            version,
+            max_cluster_version,
         };
         (latest, status)
     }

@@ -36,6 +36,24 @@ const DNS_SOCKET_STEM: &str = "/kuma-mesh-metric-config";
 /// to stay below the 108-byte limit for Unix socket paths, and Envoy must listen on the same path.
 const MAX_STEM_LEN: usize = 98;
 
+/// Returns the version of `torii dp run`, or `kuma-dp VERSION`. Empty if it is missing or invalid.
+pub(crate) fn agent_version(metadata: Option<&Struct>) -> String {
+    const MAX_BYTES: usize = 64;
+    let text = |name| {
+        metadata.map_or("", |metadata| {
+            text_field(metadata, &["version", "kumaDp", name])
+        })
+    };
+    let version = text("version");
+    let is_valid = (1..=MAX_BYTES).contains(&version.len())
+        && version.bytes().all(|byte| byte.is_ascii_graphic());
+    match text("gitCommit") {
+        _ if !is_valid => String::new(),
+        "torii" => version.to_owned(),
+        _ => format!("kuma-dp {version}"),
+    }
+}
+
 /// Returns the agent features advertised in the node metadata.
 pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> DataplaneFeatures {
     DataplaneFeatures {

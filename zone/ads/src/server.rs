@@ -293,12 +293,14 @@ impl<A: Admission> Shared<A> {
             guard,
         } = admitted;
         tracing::info!(proxy = %key, envoy = %untrusted(&first.envoy_version), protocol = ?W::VARIANT, "xDS stream opened");
+        let reporter = self.status_table.open(key, first.envoy_version);
+        reporter.set_agent_version(dp_features::agent_version(first.metadata.as_ref()));
         let driver = StreamDriver::<W> {
             inbound,
             client_closed,
             outbound,
             desired,
-            reporter: self.status_table.open(key, first.envoy_version),
+            reporter,
             identifier: Arc::clone(&self.identifier),
             node_id: first.node_id,
             warming_timeout: self.warming_timeout,

@@ -32,6 +32,8 @@ pub struct ProxyStatus {
     pub warming_cluster: Option<String>,
     /// Version reported by Envoy, for example `1.40.0`. Empty if not reported.
     pub envoy_version: String,
+    /// Version of `torii dp run`, or `kuma-dp VERSION`. Empty if not reported.
+    pub agent_version: String,
     /// Whether an ACK is several seconds overdue.
     pub unresponsive: bool,
     /// Why the proxy has no stream. `None` while it is connected.
@@ -251,6 +253,11 @@ impl ProxyReporter {
     /// Records why the stream is closing. If this is not called, the connection counts as lost.
     pub fn set_disconnect_reason(&self, reason: DisconnectReason) {
         self.modify(|status| status.disconnect_reason = Some(reason));
+    }
+
+    /// Records the version of the proxy's agent.
+    pub(crate) fn set_agent_version(&self, version: String) {
+        self.modify(|status| status.agent_version = version);
     }
 
     fn set_progress(&self, progress: ProxyProgress) {

@@ -281,6 +281,8 @@ impl ZoneRouteState {
             role: "zone".to_owned(),
             name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            client_version: String::new(),
+            cluster_version: 0,
             cluster_id: zone.cluster_id.clone(),
             epoch: zone.epoch,
             revision: view.revision().0,

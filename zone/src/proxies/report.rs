@@ -73,6 +73,7 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
             .collect(),
         pending_reason: status.warming_cluster.unwrap_or_default(),
         envoy_version: status.envoy_version,
+        agent_version: status.agent_version,
         reason,
         // Filled in by the inventory, which has the previous report.
         disconnected_since_unix_ms: 0,

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use torii_api_types::status::{ReportedProxy, ReportedZone, Status};
+use torii_api_types::status::{ReportedProxy, ReportedZone, Status, product_version};
 use torii_client::{ClientError, RestClient};
 use torii_resource::Kind as _;
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Dataplane, Zone, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
 
-use crate::output::status::{product_version, proxy_state, zone_state};
+use crate::output::status::{proxy_state, zone_state};
 
 use super::KindResources;
 use super::columns::{LIVE, advertised_address, zone_of};

@@ -4,7 +4,7 @@ use torii_api_types::explain::{OutboundExplanation, OutboundOutcome};
 
 use crate::output::terminal::TextStyle;
 
-use super::ExplanationWriter;
+use super::{ExplanationWriter, UNKNOWN_VALUE};
 
 /// Renders the explanation.
 pub(crate) fn render(explanation: &OutboundExplanation, color: bool) -> String {
@@ -45,6 +45,7 @@ fn write_outcome(outcome: &OutboundOutcome, writer: &mut ExplanationWriter) {
         OutboundOutcome::Passthrough { reason } => {
             writer.line("outcome", "passthrough", Some(reason));
         }
+        OutboundOutcome::Unknown => writer.line("outcome", UNKNOWN_VALUE, None),
         OutboundOutcome::Refused { reason } => {
             writer.line(
                 "outcome",

@@ -12,6 +12,7 @@ fn proxy(id: &str, state: ProxyState, acknowledged: u64) -> ReportedProxy {
         sent: 42,
         acknowledged,
         envoy_version: "1.40.0".to_owned(),
+        agent_version: "0.1.0".to_owned(),
         ..ReportedProxy::default()
     }
 }
@@ -37,6 +38,8 @@ fn node(number: u8, leader: bool, reachable: Option<bool>) -> ReportedNode {
         voter: true,
         leader,
         reachable,
+        version: "0.1.0".to_owned(),
+        ..ReportedNode::default()
     }
 }
 

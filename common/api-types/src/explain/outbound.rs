@@ -66,6 +66,9 @@ pub enum OutboundOutcome {
         /// Why the connection fails.
         reason: String,
     },
+    /// A value from a later version of Torii.
+    #[serde(other)]
+    Unknown,
 }
 
 impl Default for OutboundOutcome {

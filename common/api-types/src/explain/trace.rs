@@ -129,6 +129,9 @@ pub enum RequestOutcome {
         /// The backends with their traffic shares, ordered by cluster name.
         backends: Vec<BackendTrace>,
     },
+    /// A value from a later version of Torii.
+    #[serde(other)]
+    Unknown,
 }
 
 impl Default for RequestOutcome {
@@ -144,7 +147,7 @@ impl RequestOutcome {
     pub fn backends(&self) -> &[BackendTrace] {
         match self {
             Self::Forwarded(Forwarded { backends, .. }) | Self::Connected { backends } => backends,
-            Self::Closed { .. } | Self::NotServed { .. } | Self::Answered(_) => &[],
+            Self::Closed { .. } | Self::NotServed { .. } | Self::Answered(_) | Self::Unknown => &[],
         }
     }
 
@@ -152,7 +155,9 @@ impl RequestOutcome {
     pub fn backends_mut(&mut self) -> &mut [BackendTrace] {
         match self {
             Self::Forwarded(Forwarded { backends, .. }) | Self::Connected { backends } => backends,
-            Self::Closed { .. } | Self::NotServed { .. } | Self::Answered(_) => &mut [],
+            Self::Closed { .. } | Self::NotServed { .. } | Self::Answered(_) | Self::Unknown => {
+                &mut []
+            }
         }
     }
 
@@ -174,6 +179,9 @@ pub enum ResponseSource {
     Gateway,
     /// Envoy's built-in behavior.
     Envoy,
+    /// A value from a later version of Torii.
+    #[serde(other)]
+    Unknown,
 }
 
 /// A response that the gateway generates itself.
@@ -356,6 +364,9 @@ pub enum EditKind {
     Default,
     /// Does nothing, because the value would be empty.
     Skip,
+    /// A value from a later version of Torii.
+    #[serde(other)]
+    Unknown,
 }
 
 /// An evaluated header mutation.

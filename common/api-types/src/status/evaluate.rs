@@ -35,6 +35,7 @@ impl Status {
                 problems.push(control_plane(Severity::Error, reason));
             }
         }
+        problems.extend(self.version_problems());
         // A zone knows its own proxies even without the global control plane.
         let is_local = self.role == "zone";
         let available = available_services(&self.zones);

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use torii_proto::torii::status::v1 as wire;
 
-use crate::is_default;
+use crate::{is_default, known_or_default};
 
 /// Whether a problem needs action now.
 #[derive(
@@ -31,6 +31,7 @@ pub enum Severity {
     #[default]
     Warning,
     /// Something that was declared is not in effect, or its state is unknown.
+    #[serde(other)]
     Error,
 }
 
@@ -98,7 +99,7 @@ pub struct ReportedProblem {
     #[serde(default)]
     pub severity: Severity,
     /// What it is about.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "known_or_default")]
     pub category: ProblemCategory,
     /// The zone that has the problem. Empty if it is not specific to a zone.
     #[serde(default, skip_serializing_if = "String::is_empty")]

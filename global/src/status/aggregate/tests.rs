@@ -109,6 +109,7 @@ fn latest_rejection_from_any_node_is_shown_until_zone_reconnects() {
             disconnected_at_unix_ms: DISCONNECT.at_unix_ms + 60_000,
             ..ZoneState::default()
         }],
+        ..NodeStatus::default()
     });
     let reason = |aggregate: &StatusAggregate| {
         aggregate.zones("n1", ["east"].into_iter())[0]
@@ -141,6 +142,7 @@ fn newest_connection_wins_across_nodes() {
             connected_at_unix_ms: 9,
             ..ZoneState::default()
         }],
+        ..NodeStatus::default()
     });
     assert_eq!(aggregate.zones("n1", ["east"].into_iter())[0].node, "n2");
     aggregate.record_peer_disconnect("n2");
@@ -299,6 +301,7 @@ fn name_conflict_on_another_node_is_reported_by_every_node() {
                 node: names[from].to_owned(),
                 full: true,
                 zones,
+                ..NodeStatus::default()
             });
         }
         [0, 1, 2].map(|index| {
@@ -346,6 +349,7 @@ fn nodes_agree_on_first_of_two_conflicting_zones() {
             node: "n2".to_owned(),
             full: true,
             zones: vec![state(other, other_at)],
+            ..NodeStatus::default()
         });
         aggregate.record_connect("east", connection);
         assert_eq!(

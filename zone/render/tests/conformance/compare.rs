@@ -25,6 +25,7 @@ pub(crate) fn differences(
         RequestOutcome::Closed { reason } | RequestOutcome::NotServed { reason } => diffs.push(
             format!("expected a closed connection ({reason}), but Envoy responded"),
         ),
+        RequestOutcome::Unknown => diffs.push("unknown outcome".to_owned()),
         RequestOutcome::Connected { .. } => {
             diffs.push("unexpected TCP outcome; no listener uses TCP".to_owned())
         }

@@ -91,11 +91,13 @@ fn outcome_label(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
     let outcome = match outcome {
         RequestOutcome::Closed { .. } | RequestOutcome::NotServed { .. } => "closed",
         RequestOutcome::Connected { .. } => "connected",
+        RequestOutcome::Unknown => "unknown",
         RequestOutcome::Forwarded(_) => "forwarded",
         RequestOutcome::Answered(reply) => match reply.by {
             ResponseSource::Route => "redirected",
             ResponseSource::Gateway => "page",
             ResponseSource::Envoy => "rejected",
+            ResponseSource::Unknown => "unknown",
         },
     };
     format!("{} {outcome}", request.scheme())
