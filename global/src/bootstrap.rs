@@ -2,12 +2,14 @@
 //! secrets.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use tokio::sync::Notify;
 
 use torii_auth::keys::KeyError;
 use torii_reconcile::ReconcileStatus;
-use torii_store::Store;
+use torii_runtime::Backoff;
+use torii_store::{ClusterVersion, Error, Store};
 
 use crate::cluster::cluster_id;
 use crate::node_dir::BootstrapSecrets;
@@ -27,6 +29,14 @@ pub(crate) async fn run(
     status: ReconcileStatus,
 ) -> Result<(), KeyError> {
     if cluster_id(&store.view()).is_none() {
+        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
+        while let Err(error) = set_initial_version(&store).await {
+            if matches!(error, Error::Stopped(_) | Error::Outdated(_)) {
+                return Ok(());
+            }
+            tracing::debug!(%error, "failed to set the cluster version; retrying");
+            backoff.wait().await;
+        }
         let reconciler =
             tokio::task::block_in_place(|| BootstrapReconciler::new(&cluster, &secrets))?;
         let trigger = Notify::new();
@@ -42,6 +52,16 @@ pub(crate) async fn run(
         tracing::warn!(%error, "failed to delete the bootstrap secrets; delete the file manually, it contains plaintext private keys");
     }
     Ok(())
+}
+
+/// Starts a new cluster at the newest version, because it has no earlier one to roll back to.
+async fn set_initial_version(store: &Store) -> Result<(), Error> {
+    // A founding node that starts late also has an empty view, but must not finalize an upgrade.
+    if cluster_id(&store.linearizable().await?).is_some() {
+        return Ok(());
+    }
+    let version = ClusterVersion::supported();
+    store.raise_cluster_version(version, None).await
 }
 
 /// Waits until the cluster has an ID or the store stops.

@@ -16,6 +16,7 @@ mod plan;
 mod routes;
 mod rpc;
 mod self_register;
+mod version;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};

@@ -166,7 +166,9 @@ pub enum NodeDirError {
         source: io::Error,
     },
     /// A file has invalid contents.
-    #[error("invalid {path}: {reason}. Recreate the node directory with `torii global init`")]
+    #[error(
+        "invalid {path}: {reason}. If a newer version of Torii wrote it, run that version. Otherwise recreate the node directory with `torii global init`"
+    )]
     Content {
         /// Path of the file.
         path: PathBuf,

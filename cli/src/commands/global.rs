@@ -9,6 +9,7 @@ use crate::output::Terminal;
 mod accept_kuma_zone;
 mod ca;
 mod compact;
+mod finalize_upgrade;
 mod init;
 mod join;
 mod keys;
@@ -35,6 +36,7 @@ enum GlobalSubcommand {
     #[command(alias = "authority")]
     Ca(ca::CaCommand),
     Compact(compact::Compact),
+    FinalizeUpgrade(finalize_upgrade::FinalizeUpgrade),
     AcceptKumaZone(accept_kuma_zone::AcceptKumaZone),
     AdminToken(GlobalAdminToken),
 }
@@ -49,6 +51,7 @@ impl Global {
             GlobalSubcommand::Keys(keys) => keys.run(terminal).await,
             GlobalSubcommand::Ca(command) => command.run(terminal).await,
             GlobalSubcommand::Compact(compact) => compact.run(terminal).await,
+            GlobalSubcommand::FinalizeUpgrade(finalize) => finalize.run(terminal).await,
             GlobalSubcommand::AcceptKumaZone(accept) => accept.run(terminal).await,
             GlobalSubcommand::AdminToken(token) => token.run(terminal).await,
         }

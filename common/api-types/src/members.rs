@@ -14,6 +14,14 @@ pub struct RemoveMemberResponse {
     pub warnings: Vec<String>,
 }
 
+/// Response body of `POST /torii/upgrade/finalize`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FinalizeUpgradeResponse {
+    /// The cluster version that is now in effect.
+    pub cluster_version: u32,
+}
+
 /// Response body of `GET /torii/members`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

@@ -2,8 +2,8 @@
 
 use http::Method;
 use torii_api_types::members::{
-    JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberList,
-    RemoveMemberResponse,
+    FinalizeUpgradeResponse, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse,
+    MemberList, RemoveMemberResponse,
 };
 
 use torii_resource::http_path::encode_segment;
@@ -62,6 +62,15 @@ impl RestClient {
         self.request(&HttpRequest::idempotent_post(path))
             .await
             .map(drop)
+    }
+
+    /// Raises the cluster version to the newest one that the nodes support.
+    ///
+    /// # Errors
+    /// Fails if a node is unreachable or has not been upgraded.
+    pub async fn finalize_upgrade(&self) -> Result<FinalizeUpgradeResponse, ClientError> {
+        self.call(HttpRequest::idempotent_post("/torii/upgrade/finalize"))
+            .await
     }
 
     /// Allows a Kuma zone to take over the name of a former Torii zone.

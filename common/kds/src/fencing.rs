@@ -63,6 +63,9 @@ impl FenceState {
     /// Fails if the bytes are malformed. Do not fall back to the default state, which accepts any
     /// global control plane.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, InvalidFenceState> {
+        if let [b'v', b'2'..=b'9', b'\n', ..] = bytes {
+            return Err(InvalidFenceState::Newer);
+        }
         let parse = || {
             let mut lines = std::str::from_utf8(bytes).ok()?.split('\n');
             let (version, checkpoint, accepted) = (lines.next()?, lines.next()?, lines.next()?);
@@ -78,14 +81,22 @@ impl FenceState {
                 accepted_once: accepted.parse().ok()?,
             })
         };
-        parse().ok_or(InvalidFenceState)
+        parse().ok_or(InvalidFenceState::Corrupt)
     }
 }
 
 /// The stored fence state cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("stored fence state is corrupt; run `torii zone accept-global` to reset it")]
-pub struct InvalidFenceState;
+pub enum InvalidFenceState {
+    /// The value is malformed.
+    #[error("stored fence state is corrupt; run `torii zone accept-global` to reset it")]
+    Corrupt,
+    /// The value has a later format.
+    #[error(
+        "stored fence state was written by a newer version of Torii; run that version or a later one"
+    )]
+    Newer,
+}
 
 /// Why a zone rejects a global control plane. Reported in status, metrics and the stream's close
 /// status.
@@ -426,16 +437,20 @@ mod tests {
         ] {
             assert_eq!(FenceState::from_bytes(&state.to_bytes()), Ok(state));
         }
+        let newer = FenceState::from_bytes(b"v2\n\nfalse");
+        assert_eq!(newer, Err(InvalidFenceState::Newer));
         for bytes in [
             &b""[..],
             b"v1",
-            b"v2\n\nfalse",
             b"v1\nxx\nfalse",
             b"v1\n\nmaybe",
             b"v1\n\nfalse\n",
             b"\xff",
         ] {
-            assert_eq!(FenceState::from_bytes(bytes), Err(InvalidFenceState));
+            assert_eq!(
+                FenceState::from_bytes(bytes),
+                Err(InvalidFenceState::Corrupt)
+            );
         }
     }
 }

@@ -38,14 +38,6 @@ impl ClusterVersion {
     pub fn number(self) -> u32 {
         self as u32 + 1
     }
-
-    /// Returns the newest version known to this build that does not exceed `number`.
-    pub fn at_most(number: u32) -> Self {
-        match number {
-            ..=1 => Self::V1,
-            2.. => Self::V2,
-        }
-    }
 }
 
 impl fmt::Display for ClusterVersion {
@@ -84,6 +76,3 @@ impl From<NewerFormat> for io::Error {
         Self::new(io::ErrorKind::InvalidData, error)
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -46,8 +46,13 @@ impl Members {
         // stale state.
         self.store.linearizable().await?;
         match rpc {
-            MemberRequest::Add { member, token } => {
-                self.add_member(member, token.as_deref(), caller).await?;
+            MemberRequest::Add {
+                member,
+                token,
+                max_cluster_version,
+            } => {
+                self.add_member(member, *max_cluster_version, token.as_deref(), caller)
+                    .await?;
             }
             MemberRequest::Remove { name, by } => {
                 self.remove(name).await?;
@@ -64,7 +69,8 @@ impl Members {
             MemberRequest::Renew { request, names } => {
                 return self.sign_renewal(caller, request, names).await;
             }
-            MemberRequest::Applied { .. } => {}
+            MemberRequest::FinalizeUpgrade { by } => return self.finalize_upgrade(by).await,
+            MemberRequest::Applied { .. } | MemberRequest::Version => {}
         }
         Ok(MemberResponse::Done)
     }
@@ -89,6 +95,7 @@ impl Members {
     async fn add_member(
         &self,
         member: &Member,
+        max_cluster_version: u32,
         token: Option<&str>,
         caller: &PeerCaller,
     ) -> Result<(), MembershipError> {
@@ -123,6 +130,7 @@ impl Members {
                 self.wait_until_caught_up(member).await?;
             }
             let _guard = self.change_lock.lock().await;
+            self.check_version(&member.name, max_cluster_version)?;
             let step = plan::next_add_step(&self.membership().nodes, member);
             if matches!(step, AddStep::ChangeVoters(_)) && !is_promotion {
                 continue;
@@ -343,7 +351,7 @@ impl Members {
         };
         match self.send(node, &rpc, PROBE_TIMEOUT).await {
             Ok(MemberResponse::Applied(applied)) => Some(applied),
-            Ok(MemberResponse::Done | MemberResponse::Certificate(_)) | Err(_) => None,
+            Ok(_) | Err(_) => None,
         }
     }
 }

@@ -7,6 +7,7 @@ use axum::{Extension, Json};
 use serde::de::DeserializeOwned;
 
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
+use torii_api_types::members::FinalizeUpgradeResponse;
 use torii_auth::bearer;
 use torii_auth::rbac::{Action, Identity};
 use torii_store::{AdminOperation, Outcome};
@@ -17,7 +18,7 @@ use super::api_types::{
     JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberList,
     RemoveMemberResponse,
 };
-use super::rpc::MemberRequest;
+use super::rpc::{MemberRequest, MemberResponse};
 use crate::node_dir::is_node_name;
 
 /// Returns the membership routes.
@@ -28,6 +29,7 @@ pub(crate) fn routes() -> Routes {
         .route(Action::Join, || routes!(join))
         .route(Action::ManageMembers, || routes!(remove))
         .route(Action::ManageMembers, || routes!(transfer_leader))
+        .route(Action::ManageMembers, || routes!(finalize_upgrade))
 }
 
 /// Lists the global nodes.
@@ -153,6 +155,31 @@ async fn transfer_leader(
         .send_to_leader(MemberRequest::TransferLeader { name, by })
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Raises the cluster version to the newest one that all nodes support.
+#[utoipa::path(
+    post, path = "/torii/upgrade/finalize", operation_id = "finalizeUpgrade", tag = "Cluster",
+    responses(
+        (status = 200, description = "The version is in effect.", body = FinalizeUpgradeResponse),
+        (status = 409, description = "A node is unreachable or has not been upgraded."),
+    ),
+)]
+async fn finalize_upgrade(
+    Extension(members): Extension<Members>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    request.require(Action::ManageMembers)?;
+    let by = request.identity.to_string();
+    let rpc = MemberRequest::FinalizeUpgrade { by };
+    let MemberResponse::Version(cluster_version) = members.send_to_leader(rpc).await? else {
+        return Err(Problem::unavailable(
+            "the leader sent an unexpected response",
+        ));
+    };
+    // A status request to this node must show the new version.
+    members.store().linearizable().await?;
+    Ok(Json(FinalizeUpgradeResponse { cluster_version }).into_response())
 }
 
 fn parse_body<T: DeserializeOwned>(request: &AuthenticatedRequest) -> Result<T, Problem> {

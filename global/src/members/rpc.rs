@@ -11,7 +11,7 @@ use torii_api::Problem;
 use torii_proto::torii::members::v1 as pb;
 use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;
 use torii_proto::torii::members::v1::member_peer_server::MemberPeer;
-use torii_store::{Error, Member, Membership};
+use torii_store::{ClusterVersion, Error, Member, Membership};
 
 use super::{Members, to_member};
 use crate::members::peer_authz::PeerCaller;
@@ -38,6 +38,9 @@ pub(super) enum MemberRequest {
     Add {
         member: Member,
         token: Option<String>,
+        /// The newest cluster version that the node supports.
+        #[serde(default = "first_cluster_version")]
+        max_cluster_version: u32,
     },
     /// Asks the leader to remove a member. `by` is the audit actor, if that is not the calling
     /// node.
@@ -56,6 +59,14 @@ pub(super) enum MemberRequest {
     /// Asks the leader to sign a certificate request (PEM) for the calling node, with `names` as
     /// SANs.
     Renew { request: String, names: Vec<String> },
+    /// Asks any node for the newest cluster version that it supports.
+    Version,
+    /// Asks the leader to raise the cluster version. `by` is the audit actor.
+    FinalizeUpgrade { by: String },
+}
+
+fn first_cluster_version() -> u32 {
+    ClusterVersion::V1.number()
 }
 
 impl MemberRequest {
@@ -76,6 +87,8 @@ pub(super) enum MemberResponse {
     Applied(u64),
     /// A certificate (PEM).
     Certificate(String),
+    /// A cluster version.
+    Version(u32),
 }
 
 /// An error handling a membership request.
@@ -96,6 +109,9 @@ pub(crate) enum MembershipError {
     #[error("{0}")]
     #[serde(rename = "Twice")]
     DuplicateName(String),
+    /// The node does not support the cluster version.
+    #[error("{0}")]
+    TooOld(String),
     /// A transient failure. The change may be partly applied, but retrying is safe because each
     /// step is planned from the current membership.
     #[error("{0}")]
@@ -123,9 +139,9 @@ impl From<MembershipError> for Problem {
                 detail: message,
                 ..Self::not_found("Member not found")
             },
-            MembershipError::Conflict(_) | MembershipError::DuplicateName(_) => {
-                Self::conflict(message)
-            }
+            MembershipError::Conflict(_)
+            | MembershipError::DuplicateName(_)
+            | MembershipError::TooOld(_) => Self::conflict(message),
             MembershipError::NotLeader(_) | MembershipError::Unavailable(_) => {
                 Self::unavailable(message)
             }
@@ -215,6 +231,9 @@ impl Members {
                 let applied = self.store.wait_for_applied(*entries, max_wait).await;
                 Ok(MemberResponse::Applied(applied))
             }
+            MemberRequest::Version => Ok(MemberResponse::Version(
+                ClusterVersion::supported().number(),
+            )),
             rpc => self.handle_as_leader(rpc, caller).await,
         }
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use torii_runtime::{Backoff, Blocker};
-use torii_store::{Member, Membership};
+use torii_store::{ClusterVersion, Member, Membership};
 
 use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MembershipError};
 use super::{Members, to_member};
@@ -33,6 +33,9 @@ pub(crate) enum NotAMember {
     /// Another running node has the same name.
     #[error("{0}")]
     DuplicateName(String),
+    /// The node does not support the cluster version.
+    #[error("{0}")]
+    TooOld(String),
 }
 
 /// Keeps this node registered until the store stops.
@@ -41,8 +44,8 @@ pub(crate) enum NotAMember {
 /// `readiness` blocks until a leader confirms the node's membership.
 ///
 /// # Errors
-/// Fails if the leader responds that this node was removed, or that another node with its name is
-/// running.
+/// Fails if the leader responds that this node was removed or is too old, or that another node with
+/// its name is running.
 pub(crate) async fn maintain_membership(
     handle: Members,
     dir: PathBuf,
@@ -96,6 +99,7 @@ pub(crate) async fn maintain_membership(
             Err(MembershipError::DuplicateName(reason)) => {
                 return Err(NotAMember::DuplicateName(reason));
             }
+            Err(MembershipError::TooOld(reason)) => return Err(NotAMember::TooOld(reason)),
             Err(error) => {
                 readiness.block("waiting for the leader to confirm this node's membership");
                 tracing::info!(reason = %error, "membership not confirmed yet; retrying");
@@ -137,6 +141,7 @@ impl Members {
         let request = MemberRequest::Add {
             member: local,
             token,
+            max_cluster_version: ClusterVersion::supported().number(),
         };
         if membership.is_leader() {
             return self

@@ -18,7 +18,9 @@ use torii_resource::kinds::KubernetesService;
 use torii_resource::registry::KINDS;
 use torii_runtime::clock;
 use torii_store::backup::{Backup, Header};
-use torii_store::{Change, Error as StoreError, KeyPrecondition, Store, StoreEvent, View};
+use torii_store::{
+    Change, Error as StoreError, KeyPrecondition, NewerFormat, Store, StoreEvent, View,
+};
 use torii_vip::{ActiveVipCidrs, VipAllocator, VipLeases};
 
 use crate::storage::replica;
@@ -40,6 +42,14 @@ pub enum LocalStateError {
         path: PathBuf,
         /// The underlying I/O error.
         source: io::Error,
+    },
+    /// A newer version of Torii wrote the file.
+    #[error("failed to read {path}: {reason}")]
+    Newer {
+        /// Path of the file.
+        path: PathBuf,
+        /// What this build does not know.
+        reason: NewerFormat,
     },
     /// The restored resources could not be stored.
     #[error("failed to store restored zone state: {0}")]
@@ -113,6 +123,12 @@ fn write(path: &Path, view: &View, resources: Vec<Resource>) -> io::Result<()> {
 /// whether it did, which means that the zone is older than its store.
 pub(crate) async fn restore(store: &Store, dir: &Path) -> Result<bool, LocalStateError> {
     let path = dir.join(FILE_NAME);
+    let saved = read(&path);
+    // Checked even if the store is intact, because `save` would overwrite the file.
+    if let Some(reason) = saved.as_ref().err().and_then(NewerFormat::find) {
+        let reason = reason.clone();
+        return Err(LocalStateError::Newer { path, reason });
+    }
     let view = store.view();
     if !path.exists()
         || !resources_to_save(&view).is_empty()
@@ -121,7 +137,7 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> Result<bool, LocalStat
         return Ok(false);
     }
     drop(view);
-    let resources = read(&path).map_err(|source| LocalStateError::File { path, source })?;
+    let resources = saved.map_err(|source| LocalStateError::File { path, source })?;
     let changes = resources.into_iter().map(|resource| Change {
         expect: KeyPrecondition::Any,
         ..system_change::create(resource)
@@ -245,6 +261,9 @@ mod tests {
         let third = open(dir, "third").await;
         let error = restore(&third, dir).await.unwrap_err().to_string();
         assert!(error.contains(FILE_NAME), "{error}");
+        std::fs::write(dir.join(FILE_NAME), "TORIIBK9 with unknown contents").unwrap();
+        let error = restore(&other, dir).await.unwrap_err();
+        assert!(matches!(error, LocalStateError::Newer { .. }), "{error}");
     }
 
     /// A replacement pod starts with an empty store, while applications may still have the old VIPs

@@ -423,6 +423,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     ),
     (
         ServedBy::Global,
+        Method::POST,
+        "/torii/upgrade/finalize",
+        Action::ManageMembers,
+    ),
+    (
+        ServedBy::Global,
         Method::PUT,
         "/torii/snapshot/{number}/{part}",
         Action::ManageStore,
