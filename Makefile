@@ -50,6 +50,8 @@ make test-NAME   run a longer test suite:
   conformance    compare the route engine with Envoy: 500 gateways, 30,000 requests
   status         compare --wait, status and explain with real requests in 200 scenarios (SEED=n replays one)
   load           apply changes under load for 60 s
+  upgrade        upgrade and roll back a deployment under writes and traffic (OLD=commit, or
+                 TORII_UPGRADE_FROM=binary; the default is the previous release)
   security       check access control, and attack three nodes as an unauthenticated client
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
@@ -161,6 +163,7 @@ test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS)
 test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
+test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
 test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test -p torii-system-tests --test security -- --include-ignored --nocapture
 test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture

@@ -26,13 +26,14 @@ jobs:
           - test-openapi EXAMPLES=50
           - test-security
           - test-status
+          - test-upgrade
           - chaos MINUTES=30
           - chaos-mutants
           - chaos-system MINUTES=5
     steps:
       - uses: actions/checkout@v5
         with:
-          # The Helm upgrade test installs the chart from an older commit first.
+          # The upgrade tests start from an older commit.
           fetch-depth: 0
       # For h2spec.
       - uses: actions/setup-go@v6

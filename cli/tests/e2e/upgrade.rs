@@ -1,31 +1,38 @@
-//! Opens data directories and a backup written by an earlier build. See `upgrade/README.md`.
+//! Opens data directories and backups written by earlier builds. See `upgrade/README.md`.
+
+mod cluster_version;
+mod rolling;
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
 
 use torii_local::{Playground, wait_until};
+use torii_store::ClusterVersion;
 
 use crate::{DEADLINE, without_envoy};
 
-const ARCHIVE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/e2e/upgrade/fixture.tar.gz"
-);
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/upgrade/fixtures");
 /// The data of the fixture's Secret `password`.
 const PASSWORD: &str = "dGVzdC1vbmx5";
 
-fn unpack(dir: &Path) {
+fn archives() -> Vec<PathBuf> {
+    let entries = fs::read_dir(FIXTURES).unwrap();
+    entries.map(|entry| entry.unwrap().path()).collect()
+}
+
+fn unpack(archive: &Path, dir: &Path) {
+    println!("opening {}", archive.display());
     let mut tar = Command::new("tar");
-    tar.args(["-xzf", ARCHIVE, "--no-same-owner", "-C"])
-        .arg(dir);
+    tar.arg("-xzf").arg(archive);
+    tar.args(["--no-same-owner", "-C"]).arg(dir);
     assert!(tar.status().unwrap().success());
 }
 
 /// Returns a stopped deployment whose files are those of the fixture.
-async fn deployment_from_fixture() -> Playground {
+async fn deployment_from_fixture(archive: &Path) -> Playground {
     let mut options = without_envoy().nodes(1).zones(&["east"]);
     options.apps = false;
     let playground = Playground::start(options).await.unwrap();
@@ -36,7 +43,7 @@ async fn deployment_from_fixture() -> Playground {
     for dir in [layout.cluster_dir(), layout.file("data")] {
         fs::remove_dir_all(dir).unwrap();
     }
-    unpack(&layout.dir);
+    unpack(archive, &layout.dir);
     // The fixture was written on 127.0.1.x. The servers get their new addresses from flags.
     for path in [layout.global_context(), layout.zone_context("east")] {
         let context = fs::read_to_string(&path).unwrap();
@@ -80,9 +87,30 @@ async fn assert_global_resources(playground: &Playground) {
     }
 }
 
+#[test]
+fn every_cluster_version_has_fixture() {
+    for version in 1..=ClusterVersion::supported().number() {
+        let archive = Path::new(FIXTURES).join(format!("v{version}.tar.gz"));
+        assert!(archive.exists(), "run `generate.sh TORII v{version}`");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn data_directories_of_earlier_build_open() {
-    let playground = deployment_from_fixture().await;
+async fn data_directories_of_earlier_builds_open() {
+    for archive in archives() {
+        Box::pin(check_data_directories(&archive)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_of_earlier_builds_verify_and_restore() {
+    for archive in archives() {
+        Box::pin(check_backup(&archive)).await;
+    }
+}
+
+async fn check_data_directories(archive: &Path) {
+    let playground = deployment_from_fixture(archive).await;
     let file = |name| playground.layout().file(name);
     let recorded = |name| json(&fs::read_to_string(file(name)).unwrap());
 
@@ -139,11 +167,15 @@ async fn data_directories_of_earlier_build_open() {
     assert_contains(&in_global(&playground, "global ca").await, "user operator");
     in_global(&playground, "global ca --rotate --assume-trusted operator").await;
 
+    in_global(&playground, "global finalize-upgrade").await;
+
     // A new write survives a restart and reaches the zone, which still uses its old token.
     let secret = "type: Secret\nmesh: default\nname: password\ndata: Y2hhbmdlZA==\n";
     playground.apply(secret).await.unwrap();
     playground.global(0).unwrap().restart().await.unwrap();
     playground.wait_global_ready(0).await.unwrap();
+    let version = playground.status().await.unwrap().cluster_version;
+    assert_eq!(version, ClusterVersion::supported().number());
     let get_secret = "get secret password -o yaml";
     assert_contains(&in_global(&playground, get_secret).await, "Y2hhbmdlZA==");
     wait_until("the zone has the new Secret", DEADLINE, || async {
@@ -155,10 +187,9 @@ async fn data_directories_of_earlier_build_open() {
     playground.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn backup_of_earlier_build_verifies_and_restores() {
+async fn check_backup(archive: &Path) {
     let dir = tempfile::tempdir().unwrap();
-    unpack(dir.path());
+    unpack(archive, dir.path());
     let path = |name| dir.path().join(name).display().to_string();
     let (backup, keys) = (path("global.backup"), path("backup.keys"));
     let playground = Playground::start(without_envoy().nodes(1).zones(&[])).await;

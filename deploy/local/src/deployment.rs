@@ -322,10 +322,16 @@ impl Playground {
     /// # Errors
     /// Fails if the cluster rejects the node or the node exits.
     pub async fn join(&mut self) -> Result<usize, PlaygroundError> {
-        let index = self.globals.len();
-        self.globals.push(start::joining_node(self, index));
+        let index = self.add_stopped_node();
         self.start_joining(index).await?;
         Ok(index)
+    }
+
+    /// Adds a global node for [`start_joining`](Self::start_joining), and returns its index.
+    pub fn add_stopped_node(&mut self) -> usize {
+        let index = self.globals.len();
+        self.globals.push(start::joining_node(self, index));
+        index
     }
 
     /// [Joins](Self::join) two nodes concurrently.

@@ -22,6 +22,6 @@ pub use error::PlaygroundError;
 pub use layout::Layout;
 pub use options::{PlaygroundOptions, StartupObserver};
 pub use probe::{HttpProbe, ProbeResponse};
-pub use resources::{gateway, route, route_with_header};
+pub use resources::{gateway, gateway_dataplane, route, route_with_header};
 pub use server::Server;
 pub use wait::wait_until;

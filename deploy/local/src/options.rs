@@ -56,6 +56,8 @@ pub struct PlaygroundOptions {
     pub gateways: bool,
     /// Extra arguments for `torii global run`.
     pub global_arguments: Vec<String>,
+    /// Extra environment variables for `torii global run`.
+    pub global_environment: Vec<(String, String)>,
     /// Extra arguments for `torii zone run`.
     pub zone_arguments: Vec<String>,
     /// Receives the startup steps.
@@ -77,6 +79,7 @@ impl PlaygroundOptions {
             apps: true,
             gateways: true,
             global_arguments: Vec::new(),
+            global_environment: Vec::new(),
             zone_arguments: Vec::new(),
             observer: StartupObserver::default(),
         }

@@ -70,7 +70,7 @@ conf:
 }
 
 /// Returns the Dataplane of a zone's gateway.
-pub(super) fn gateway_dataplane(name: &str, address: Ipv4Addr) -> String {
+pub fn gateway_dataplane(name: &str, address: Ipv4Addr) -> String {
     format!(
         "\
 type: Dataplane

@@ -20,7 +20,6 @@ const LOG_TAIL_LINES: usize = 15;
 
 #[derive(Clone, Debug)]
 struct Invocation {
-    launcher: Launcher,
     program: PathBuf,
     args: Vec<String>,
     environment: BTreeMap<String, String>,
@@ -30,6 +29,7 @@ struct Invocation {
 #[derive(Debug)]
 pub struct Server {
     name: String,
+    launcher: Launcher,
     /// Binary, arguments and additional environment variables for the next start.
     invocation: std::sync::Mutex<Invocation>,
     log: PathBuf,
@@ -49,8 +49,8 @@ impl Server {
     ) -> Self {
         Self {
             name: name.to_owned(),
+            launcher,
             invocation: std::sync::Mutex::new(Invocation {
-                launcher,
                 program: program.to_owned(),
                 args: arguments,
                 environment: BTreeMap::new(),
@@ -79,9 +79,7 @@ impl Server {
 
     /// Selects another `torii` binary, effective from the next start.
     pub fn set_binary(&self, binary: &Path) {
-        let mut invocation = self.lock_invocation();
-        invocation.launcher = Launcher::from_binary(binary);
-        binary.clone_into(&mut invocation.program);
+        binary.clone_into(&mut self.lock_invocation().program);
     }
 
     /// Sets or adds a flag, effective from the next start.
@@ -134,7 +132,7 @@ impl Server {
             .try_clone()
             .map_err(|error| start_error(error.to_string()))?;
         let invocation = self.lock_invocation().clone();
-        let mut command = invocation.launcher.command(&invocation.program);
+        let mut command = self.launcher.command(&invocation.program);
         command
             .args(invocation.args)
             .stdin(Stdio::null())

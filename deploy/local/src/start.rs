@@ -237,7 +237,11 @@ impl ProcessBuilder<'_> {
             path_arg(&self.layout.data_dir(&name)),
         );
         arguments.extend(self.options.global_arguments.iter().cloned());
-        self.server(&name, arguments)
+        let server = self.server(&name, arguments);
+        for (variable, value) in &self.options.global_environment {
+            server.set_variable(variable, Some(value));
+        }
+        server
     }
 
     fn zone(&self, index: usize) -> PlaygroundZone {

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Writes fixture.tar.gz with the given `torii` binary. Needs curl, faketime and openssl.
+# Writes fixtures/NAME.tar.gz with a `torii` binary from `make build`. Needs curl, faketime and openssl.
 #
-# Usage: generate.sh TORII
+# Usage: generate.sh TORII NAME
 set -euo pipefail
 
 # A past date makes the certificates valid on any host, and the short-lived ones already expired.
@@ -11,9 +11,12 @@ fi
 
 torii=$(realpath "$1")
 here=$(dirname "$(realpath "$0")")
+archive=$here/fixtures/${2:?usage: generate.sh TORII NAME}.tar.gz
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 cd "$work"
+# Each store gets a snapshot and a log that continues it.
+export FAILPOINTS='snapshot-every=return(8)'
 
 global() { TORII_CONFIG=context.yaml "$torii" "$@"; }
 zone() { TORII_CONFIG=data/east/context.yaml "$torii" "$@"; }
@@ -63,5 +66,7 @@ global global snapshot save global.backup --key-file backup.keys
 
 kill "$zone_pid" && wait "$zone_pid"
 kill "$global_pid" && wait "$global_pid"
+test -s data/global-1/store/snapshots/current.snapshot
+test -s data/east/store/snapshots/current.snapshot
 rm -f unused.yaml* shop.key shop.crt data/*/admin.sock
-tar --create --gzip --sparse --sort=name --owner=0 --group=0 --numeric-owner --file "$here/fixture.tar.gz" -- *
+tar --create --gzip --sparse --sort=name --owner=0 --group=0 --numeric-owner --file "$archive" -- *
