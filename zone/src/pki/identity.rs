@@ -14,6 +14,7 @@ use torii_auth::keys::{KeyError, KeySecretRole, SigningKey, TokenFamily};
 use torii_auth::local_ca::{self, LocalCaError};
 use torii_auth::tls::{self, ClientAuth, TlsError, fingerprint, write_private};
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, issue, verify_user};
+use torii_auth::validity::CLOCK_ERROR_ALLOWANCE;
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Proposal, Store, View};
@@ -112,7 +113,7 @@ pub(crate) fn load_identity(
         &common_name,
         sans.iter().map(String::as_str),
         TEN_YEARS,
-        now,
+        now - CLOCK_ERROR_ALLOWANCE,
     )?;
     let tunnel = TunnelIdentity::load_or_create(&config.data_dir, &config.name, &ca, now)?;
     let identity =
@@ -258,5 +259,26 @@ mod tests {
         );
         drop(view);
         store.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn serving_certificate_is_accepted_after_start_with_fast_clock() {
+        let dir = tempfile::tempdir().unwrap();
+        let flags = ZoneFlags {
+            name: Some("east".to_owned()),
+            data_dir: Some(dir.path().to_owned()),
+            ..ZoneFlags::default()
+        };
+        let config = flags.resolve().unwrap();
+        load_identity(&config, clock::now()).unwrap();
+        let ahead = clock::now() + jiff::SignedDuration::from_hours(14);
+        let identity = load_identity(&config, ahead).unwrap();
+        let roots = tls::certificates_from_pem(identity.ca_pem.as_bytes()).unwrap();
+        let client = Arc::new(tls::client_config(&roots, None, &[]).unwrap());
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let name = "localhost".try_into().unwrap();
+        let connect = tokio_rustls::TlsConnector::from(client).connect(name, near);
+        let accept = tokio_rustls::TlsAcceptor::from(identity.tls).accept(far);
+        tokio::try_join!(connect, accept).unwrap();
     }
 }

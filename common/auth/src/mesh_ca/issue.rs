@@ -18,6 +18,7 @@ use rcgen::{
 
 use super::sign::{PlaceholderSigner, sign};
 use super::{MeshCa, MeshCaError};
+use crate::validity::CLOCK_ERROR_ALLOWANCE;
 
 /// Certificates are backdated by this much to tolerate clock skew.
 const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(10);
@@ -75,6 +76,7 @@ impl MeshCa {
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = request.uris.iter().map(uri_san).collect::<Result<_, _>>()?;
         set_validity(&mut params, request.now, request.lifetime)?;
+        params.not_before -= CLOCK_ERROR_ALLOWANCE;
         params.is_ca = IsCa::ExplicitNoCa;
         // The extension can only refer to a CA that has a subject key identifier.
         params.use_authority_key_identifier_extension = self.key_id.is_some();

@@ -212,3 +212,17 @@ fn issuer_name_matches_ca_subject_exactly() {
         assert_eq!(authority_key_id.map(|id| id.0.to_vec()), key_id);
     }
 }
+
+#[test]
+fn workload_certificate_is_valid_if_issued_with_fast_clock() {
+    let pair = builtin();
+    let ca = MeshCa::from_pem(pair.certificate_pem.as_bytes(), pair.key_pem.as_bytes()).unwrap();
+    let request = ProxyCertificateRequest {
+        uris: &["spiffe://demo/web".to_owned()],
+        lifetime: DAY,
+        now: now() + DAY,
+    };
+    let leaf = der(&ca.issue(request).unwrap().chain_pem);
+    let (_, leaf) = X509Certificate::from_der(&leaf).unwrap();
+    assert!(leaf.validity().not_before.timestamp() <= now().as_second());
+}
