@@ -214,6 +214,8 @@ pub async fn run(
     };
     let watcher = peer_watch::watch_peers(store.clone(), shared.clone(), dialer);
     tasks.spawn_loop("peer status", watcher);
+    let cleanup = shared.clone().forget_deleted_zones(store.clone());
+    tasks.spawn_loop("zone status cleanup", cleanup);
 
     let certificates_tx = watch::Sender::default();
     let certificates = certificates_tx.subscribe();

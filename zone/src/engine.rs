@@ -452,7 +452,14 @@ impl Engine {
                 results.extend(self.render_zone_proxy(&id, &store_view));
             }
         }
+        let known_groups = self.groups.count();
         results.extend(self.groups.render(gateways).await);
+        if self.groups.count() > known_groups {
+            // A gateway whose tags changed may have left its previous group empty.
+            let index = &self.index;
+            self.groups
+                .retain(|mesh, group| index.has_group(mesh, group));
+        }
         results
     }
 

@@ -130,6 +130,9 @@ impl ServiceInsights {
                 services.remove(&name);
             }
         }
+        if services.is_empty() {
+            self.meshes.remove(&resource.key.mesh);
+        }
         changed
     }
 
@@ -307,5 +310,6 @@ mod tests {
         );
         let removed = apply_changes(Some(&green), None);
         assert_eq!(removed.removals, [changes.upserts[0].key.clone()]);
+        assert!(services.meshes.is_empty(), "the mesh may have been deleted");
     }
 }

@@ -252,6 +252,15 @@ impl StatusAggregate {
         self.peer_versions.get(node).cloned()
     }
 
+    /// Drops the last reports of the disconnected zones for which `exists` is false.
+    pub(crate) fn forget_deleted_zones(&mut self, exists: impl Fn(&str) -> bool) {
+        self.local
+            .retain(|zone, local| local.state.connected || exists(zone));
+        for zones in self.remote.values_mut() {
+            zones.retain(|zone, state| state.connected || exists(zone));
+        }
+    }
+
     /// Returns whether the status stream from `node` is up, or `None` before the first attempt.
     pub(crate) fn is_peer_connected(&self, node: &str) -> Option<bool> {
         self.peer_connected.get(node).copied()

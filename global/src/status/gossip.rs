@@ -16,10 +16,10 @@ use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::torii::status::v1::status_peer_client::StatusPeerClient;
 use torii_proto::torii::status::v1::status_peer_server::StatusPeer;
 use torii_proto::torii::status::v1::{NodeStatus, WatchStatusRequest, ZoneReport};
-use torii_resource::Kind as _;
 use torii_resource::kinds::Zone;
+use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::{Backoff, clock};
-use torii_store::{ClusterVersion, Member, Membership, View};
+use torii_store::{ClusterVersion, Member, Membership, Store, StoreEvent, View};
 
 use super::aggregate::{Connection, Disconnect, StatusAggregate};
 use crate::dial::Dialer;
@@ -228,6 +228,22 @@ impl SharedStatus {
             self.apply_peer_status(status);
         }
         Ok(())
+    }
+
+    /// Drops the status of zones as they are deleted, until the store stops.
+    pub(crate) async fn forget_deleted_zones(self, store: Store) {
+        let mut events = store.watch(store.view().revision());
+        while let Some(event) = events.next().await {
+            if let StoreEvent::Batch(batch) = event {
+                let mut deleted = batch.changes.iter().filter(|change| change.after.is_none());
+                if !deleted.any(|change| change.key.kind.as_str() == Zone::DESCRIPTOR.name) {
+                    continue;
+                }
+            }
+            let view = store.view();
+            let exists = |zone: &str| view.get(&ResourceKey::of::<Zone>("", zone)).is_some();
+            self.lock().forget_deleted_zones(exists);
+        }
     }
 
     /// Applies a status update from another node.

@@ -17,6 +17,10 @@ const STATE_REPLACED: &str =
 const ZONE_DELETED: &str = "resync required: the Zone was deleted while the zone was connected";
 const MESH_RECREATED: &str = "resync required: a mesh was recreated without the zone's resources";
 
+/// Above this number, deleted meshes in which no zone had resources are forgotten. Such a mesh is
+/// tracked only for a resource that was created while it was being deleted.
+const MAX_DELETED_MESHES: usize = 1_024;
+
 /// Closes this node's streams of the zones that need a resync, until the store stops.
 pub(crate) async fn resync(store: Store, registry: ZoneRegistry) {
     let mut events = store.watch(store.view().revision());
@@ -58,6 +62,9 @@ struct DeletedMeshes(BTreeMap<String, BTreeSet<String>>);
 impl DeletedMeshes {
     /// Applies changes and returns the zones that had resources in a mesh that was just recreated.
     fn apply(&mut self, changes: &[ResourceChange]) -> BTreeSet<String> {
+        if self.0.len() > MAX_DELETED_MESHES {
+            self.0.retain(|_, zones| !zones.is_empty());
+        }
         let mut affected = BTreeSet::new();
         for ResourceChange { key, before, after } in changes {
             if key.kind.as_str() != Mesh::DESCRIPTOR.name {
@@ -99,7 +106,7 @@ mod tests {
 
     #[test]
     fn recreating_mesh_resyncs_zones_that_had_resources_in_it() {
-        let mesh = |name| {
+        let mesh = |name: &str| {
             Resource::new::<Mesh>("", name, &<Mesh as torii_resource::Kind>::Spec::default())
         };
         let zone_resource = |mesh: &str, zone: &str| {
@@ -143,5 +150,15 @@ mod tests {
         assert_eq!(apply(vec![change(mesh("a"), true)]), ["east", "west"]);
         assert!(apply(vec![deleted(zone_resource("a", "east"))]).is_empty());
         assert!(apply(vec![change(mesh("a"), true)]).is_empty());
+
+        apply(vec![
+            deleted(mesh("a")),
+            deleted(zone_resource("a", "east")),
+        ]);
+        for number in 0..3 * MAX_DELETED_MESHES {
+            apply(vec![deleted(mesh(&format!("mesh-{number}")))]);
+        }
+        assert_eq!(apply(vec![change(mesh("a"), true)]), ["east"]);
+        assert!(meshes.0.len() <= MAX_DELETED_MESHES + 1);
     }
 }

@@ -103,6 +103,11 @@ impl GroupRenderers {
         self.groups.get(&key)?.renderer.gateway()
     }
 
+    /// Returns the number of groups with cached state.
+    pub(super) fn count(&self) -> usize {
+        self.groups.len()
+    }
+
     /// Drops the state of groups for which `live` returns false.
     pub(super) fn retain(&mut self, live: impl Fn(&str, &str) -> bool) {
         self.groups.retain(|(mesh, name), _| live(mesh, name));

@@ -123,6 +123,23 @@ fn engine(zone: &TestZone, snapshots: &SnapshotCache) -> (Engine, EngineHandle) 
     )
 }
 
+#[tokio::test]
+async fn state_of_previous_group_is_dropped_when_gateway_tags_change() {
+    let zone = TestZone::synced().await;
+    let snapshots = SnapshotCache::default();
+    let (mut engine, _handle) = engine(&zone, &snapshots);
+    let proxy = authenticated_proxy("gw", &token("gw"));
+    let instance = ProxyInstanceId::default();
+    for service in ["v1", "v2", "v3"] {
+        write(&zone, &gateway("gw", service)).await;
+        engine.rebuild(&zone.store.view()).await;
+        let _stream = snapshots.open(&proxy, DataplaneFeatures::default(), &instance);
+        engine.handle_request(EngineRequest::Render(id("gw"))).await;
+        assert_eq!(engine.groups.count(), 1);
+    }
+    zone.shutdown().await;
+}
+
 /// Without its Mesh, a sidecar would accept plaintext requests from any client.
 #[tokio::test]
 async fn proxies_keep_config_when_mesh_is_deleted() {

@@ -56,6 +56,27 @@ fn unreported_zone_is_unknown() {
 }
 
 #[test]
+fn reports_of_deleted_zones_are_dropped_unless_connected() {
+    let (mut node, mut peer) = (StatusAggregate::default(), StatusAggregate::default());
+    let names = ["connected", "deleted", "disconnected"];
+    for zone in names {
+        node.record_connect(zone, connection(1));
+    }
+    node.record_disconnect("deleted", 1, DISCONNECT);
+    node.record_disconnect("disconnected", 1, DISCONNECT);
+    peer.apply_peer_status(NodeStatus {
+        zones: node.local_changes_since(0).1,
+        ..NodeStatus::default()
+    });
+    for mut aggregate in [node, peer] {
+        aggregate.forget_deleted_zones(|zone| zone == "disconnected");
+        let zones = aggregate.zones("n1", names.into_iter());
+        let connected: Vec<_> = zones.iter().map(|zone| zone.connected).collect();
+        assert_eq!(connected, [Some(true), None, Some(false)]);
+    }
+}
+
+#[test]
 fn partial_report_keeps_unlisted_proxies_and_advances_idle_ones() {
     let mut aggregate = StatusAggregate::default();
     aggregate.record_connect("east", connection(1));
