@@ -49,6 +49,8 @@ make test-NAME   run a longer test suite:
   package        package the debug binaries and install the Debian package (needs root)
   conformance    compare the route engine with Envoy: 500 gateways, 30,000 requests
   status         compare --wait, status and explain with real requests in 200 scenarios (SEED=n replays one)
+  soak           check that memory, file descriptors, threads and disk use level off under churn
+                 (MINUTES=60; RATE=15 rounds of churn per minute)
   load           apply changes under load for 60 s
   upgrade        upgrade and roll back a deployment under writes and traffic (OLD=commit, or
                  TORII_UPGRADE_FROM=binary; the default is the previous release)
@@ -63,6 +65,7 @@ make test-NAME   run a longer test suite:
 make chaos-NAME  run a fault test:
   ci             the simulation for six CPU-minutes, with seeds derived from the commit
   system         kill, partition and fill the disks of real processes (MINUTES=2 per test)
+  overlap        only its test with overlapping faults (MINUTES=2; SEED=n replays a run; needs root and libfaketime)
   mutants        reintroduce known bugs into the store; the simulation must find each one
 
 make bench-NAME  run one benchmark:
@@ -164,6 +167,8 @@ test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
 test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
+test-soak = $(BUILD) && TORII_SOAK_MINUTES=$(or $(MINUTES),60) $(if $(RATE),TORII_SOAK_RATE=$(RATE)) \
+	$(CARGO) test -p torii-system-tests --test faults soak:: -- --ignored --nocapture
 test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test -p torii-system-tests --test security -- --include-ignored --nocapture
 test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture
@@ -184,7 +189,10 @@ chaos-ci = $(CARGO) build --workspace --bins --tests && \
 	$(OUT)/debug/chaos --seed $${seed}000 --busy-minutes $(or $(MINUTES),6) --jobs 2
 # Filling a disk needs root. TORII_FAULTS_SEED=n replays a sequence of faults.
 chaos-system = $(BUILD) && TORII_FAULTS_MINUTES=$(or $(TORII_FAULTS_MINUTES),$(MINUTES),2) \
-	$(CARGO) test -p torii-system-tests --test faults -- --include-ignored --nocapture
+	$(CARGO) test -p torii-system-tests --test faults -- --include-ignored --nocapture --skip soak::
+# TORII_UPGRADE_FROM=path starts the deployment with that debug binary, which the faults then upgrade.
+chaos-overlap = $(BUILD) && TORII_FAULTS_MINUTES=$(or $(MINUTES),2) $(if $(SEED),TORII_FAULTS_SEED=$(SEED)) \
+	$(CARGO) test -p torii-system-tests --test faults overlap::promises -- --ignored --nocapture
 chaos-mutants = $(CARGO) test -p torii-chaos --features mutants --test chaos mutants -- --nocapture
 
 # Exports TORII_BENCH_AGAINST, the release binary of the commit $(1). If it is already set, nothing is built.

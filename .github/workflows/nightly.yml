@@ -25,10 +25,12 @@ jobs:
           - test-load
           - test-openapi EXAMPLES=50
           - test-security
+          - test-soak MINUTES=60
           - test-status
           - test-upgrade
           - chaos MINUTES=30
           - chaos-mutants
+          - chaos-overlap MINUTES=60
           - chaos-system MINUTES=5
     steps:
       - uses: actions/checkout@v5
@@ -41,7 +43,7 @@ jobs:
           go-version: "1.26"
           cache: false
       - uses: ./.github/actions/setup
-      - run: sudo .ci/install iproute2 iptables nftables nginx
+      - run: sudo .ci/install iproute2 iptables libfaketime nftables nginx
       - run: .ci/dependencies restore
       # Some tests need root to set up their networks.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 make ${{ matrix.target }}
@@ -50,3 +52,11 @@ jobs:
         with:
           name: cluster-logs
           path: target/cluster
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() && (startsWith(matrix.target, 'test-soak') || startsWith(matrix.target, 'chaos-')) }}
+        with:
+          name: ${{ matrix.target }}
+          path: |
+            target/chaos
+            target/soak
+          if-no-files-found: ignore

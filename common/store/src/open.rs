@@ -116,7 +116,7 @@ pub(crate) async fn open(
     )
     .map_err(|error| OpenError::from_io(&log_path, &error))?;
     let watch_hub = WatchHub::new(RetentionLimits {
-        max_batches: config.history_max_batches,
+        max_batches: failpoint::retention(config.history_max_batches),
         max_bytes: config.history_max_bytes,
         max_age: config.history_max_age,
     });

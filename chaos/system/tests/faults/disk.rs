@@ -11,17 +11,21 @@ pub(crate) struct SmallDisk(PathBuf);
 impl SmallDisk {
     /// Mounts the file system next to `data` and copies `data` into it.
     pub(crate) fn from_dir(data: &Path) -> Self {
+        let disk = Self::mount(data.with_extension("small"));
+        copy(data, disk.path());
+        disk
+    }
+
+    /// Mounts an empty file system.
+    pub(crate) fn mount(mount_point: PathBuf) -> Self {
         torii_testing::assert_declared("root");
-        let mount_point = data.with_extension("small");
         fs::create_dir_all(&mount_point).unwrap();
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=160m,mode=700", "torii-faults"])
             .arg(&mount_point)
             .status();
         assert!(mounted.unwrap().success(), "failed to mount a tmpfs");
-        let disk = Self(mount_point);
-        copy(data, disk.path());
-        disk
+        Self(mount_point)
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -9,6 +9,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use torii_chaos::{ConnectionFault, FaultProxy};
 use torii_local::Playground;
 
+use crate::site::{INGRESS_PORT, ProxyRole};
+
 /// A directed connection between two processes, identified by their indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Link {
@@ -16,8 +18,10 @@ pub(crate) enum Link {
     Peer { from: usize, to: usize },
     /// From a zone to a global node.
     ZoneToGlobal { zone: usize, node: usize },
-    /// From a gateway to its zone control plane.
-    GatewayToZone { zone: usize },
+    /// From an agent to its zone control plane.
+    AgentToZone { zone: usize, role: ProxyRole },
+    /// From the proxies of other zones to a zone's ingress.
+    ToIngress { zone: usize },
 }
 
 /// All links of a deployment.
@@ -65,9 +69,9 @@ impl Links {
         self.set(ConnectionFault::None, |_| true);
     }
 
-    /// Returns the number of connections that were opened on a link.
-    pub(crate) fn connection_count(&self, link: Link) -> u64 {
-        self.proxies.get(&link).map_or(0, FaultProxy::accepted)
+    /// Returns the address that the client of a link must connect to.
+    pub(crate) fn address(&self, link: Link) -> SocketAddr {
+        self.proxies[&link].address()
     }
 
     /// Asserts that the processes connected through the proxies. Otherwise the faults had no
@@ -135,24 +139,25 @@ impl Links {
         let control_plane = &target_zone.control_plane;
         control_plane.set_flag("--global-address", &globals.join(","));
         // The bootstrap points Envoy at the address from which it was fetched.
-        let proxy_address = proxy_address(playground, 180 + zone);
-        let target = (layout.zone_address(zone), 5678).into();
-        self.add(
-            Link::GatewayToZone { zone },
-            (proxy_address, 5678).into(),
-            target,
-        )
-        .await;
-        control_plane.set_flag("--san", &proxy_address.to_string());
+        let zone_address = layout.zone_address(zone);
+        let mut names = Vec::new();
+        for (index, role) in ProxyRole::ALL.into_iter().enumerate() {
+            let address = proxy_address(playground, 180 + 10 * zone + index);
+            let link = Link::AgentToZone { zone, role };
+            self.add(link, (address, 5678).into(), (zone_address, 5678).into())
+                .await;
+            names.push(address.to_string());
+        }
+        control_plane.set_flag("--san", &names.join(","));
+        let advertised = (proxy_address(playground, 140 + zone), INGRESS_PORT).into();
+        let ingress = (zone_address, INGRESS_PORT).into();
+        self.add(Link::ToIngress { zone }, advertised, ingress)
+            .await;
         control_plane.restart().await.unwrap();
         playground
             .wait_zone_ready(control_plane.name())
             .await
             .unwrap();
-        if let Some(gateway) = &target_zone.gateway {
-            gateway.set_flag("--cp-address", &format!("https://{proxy_address}:5678"));
-            gateway.restart().await.unwrap();
-        }
     }
 }
 

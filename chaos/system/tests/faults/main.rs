@@ -2,18 +2,21 @@
 //! disk space. The responses to store clients and to gateway clients must be consistent with the
 //! writes.
 //!
-//! Each test runs one round of faults. `make chaos-system MINUTES=n` runs for longer
-//! (`TORII_FAULTS_MINUTES`). `TORII_FAULTS_SEED` reproduces the fault order of an earlier run, but
-//! not its timing.
+//! Each test runs one round of faults with a fixed seed. `make chaos-system MINUTES=n` runs for
+//! longer (`TORII_FAULTS_MINUTES`), with a random seed. `TORII_FAULTS_SEED` reproduces the faults of
+//! an earlier run, but not the timing of the processes.
 
 #![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
 mod disk;
-mod gateways;
 mod links;
+mod overlap;
 mod rest;
 mod run;
+mod site;
+mod soak;
 mod store;
+mod workload;
 mod zone;
 
 use std::time::Duration;

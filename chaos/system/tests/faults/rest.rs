@@ -11,6 +11,7 @@ use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 use torii_local::Playground;
 
 const ROUTES_PATH: &str = "/meshes/default/meshgatewayroutes";
+const DATAPLANES_PATH: &str = "/meshes/default/dataplanes";
 /// Longer than an election, but shorter than a node's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -48,6 +49,8 @@ pub(crate) struct Rest {
     client: reqwest::Client,
     node_urls: Vec<String>,
     token: String,
+    collection: &'static str,
+    timeout: Duration,
 }
 
 impl Rest {
@@ -71,7 +74,21 @@ impl Rest {
                 .map(|address| format!("https://{address}:5682"))
                 .collect(),
             token: target.token.unwrap().expose().to_owned(),
+            collection: ROUTES_PATH,
+            timeout: REQUEST_TIMEOUT,
         }
+    }
+
+    /// Makes the client read and write Dataplanes instead of routes.
+    pub(crate) fn for_dataplanes(self) -> Self {
+        Self {
+            collection: DATAPLANES_PATH,
+            ..self
+        }
+    }
+
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     pub(crate) fn node_count(&self) -> usize {
@@ -121,7 +138,7 @@ impl Rest {
         condition: Condition<'_>,
         body: Option<&Value>,
     ) -> Reply {
-        let url = format!("{}{ROUTES_PATH}{path}", self.node_urls[node]);
+        let url = format!("{}{}{path}", self.node_urls[node], self.collection);
         let mut request = self
             .client
             .request(method, url)
@@ -158,7 +175,7 @@ impl Rest {
             })
         };
         // A timeout leaves the outcome unknown, because the connection may only have been slow.
-        let reply = tokio::time::timeout(REQUEST_TIMEOUT, reply).await;
+        let reply = tokio::time::timeout(self.timeout, reply).await;
         reply.unwrap_or(Reply::NoResponse)
     }
 }

@@ -1,7 +1,7 @@
 //! State of a test run: its random generator, its duration and the faults injected so far.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
@@ -9,11 +9,15 @@ use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::sync::{Mutex, MutexGuard};
 
+/// Seed of a run without a duration, so that CI injects the same faults for every commit.
+const FIXED_SEED: u64 = 1;
+
 /// Serializes the fault tests, because each needs the whole host.
 static RUN_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// A test run of one or more rounds.
 pub(crate) struct Run {
+    pub(crate) seed: u64,
     pub(crate) rng: SmallRng,
     rounds: usize,
     started: Instant,
@@ -27,13 +31,16 @@ impl Run {
     pub(crate) async fn begin() -> Self {
         let guard = RUN_LOCK.lock().await;
         let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
-        let seed = number("TORII_FAULTS_SEED").unwrap_or_else(|| rand::rng().random());
+        let minutes = number("TORII_FAULTS_MINUTES");
+        let seed = number("TORII_FAULTS_SEED")
+            .unwrap_or_else(|| minutes.map_or(FIXED_SEED, |_| rand::rng().random()));
         println!("seed {seed}");
         Self {
+            seed,
             rng: SmallRng::seed_from_u64(seed),
             rounds: 0,
             started: Instant::now(),
-            duration: Duration::from_secs(60 * number("TORII_FAULTS_MINUTES").unwrap_or(0)),
+            duration: Duration::from_secs(60 * minutes.unwrap_or(0)),
             injected: BTreeMap::new(),
             _guard: guard,
         }
@@ -78,5 +85,19 @@ impl Run {
     pub(crate) fn finish(self) {
         println!("{} rounds, injected: {:?}", self.rounds, self.injected);
         assert!(!self.injected.is_empty(), "no fault was injected");
+    }
+}
+
+/// Prints events with the time since its creation.
+#[derive(Clone, Copy)]
+pub(crate) struct EventTimeline(Instant);
+
+impl EventTimeline {
+    pub(crate) fn start() -> Self {
+        Self(Instant::now())
+    }
+
+    pub(crate) fn record(self, event: impl Display) {
+        println!("{:>8.2} s  {event}", self.0.elapsed().as_secs_f64());
     }
 }

@@ -6,6 +6,8 @@
 //! example, `before-log-sync=100*off->return` lets 100 syncs pass and kills the process at the
 //! next.
 
+use std::sync::LazyLock;
+
 /// Injected bug with two parts: a global node serves zones from its local state however stale it
 /// is, and zones accept that state.
 pub const LAGGING_REPLICA: &str = "kds-from-a-lagging-replica";
@@ -21,6 +23,15 @@ pub fn is_enabled(bug: &str) -> bool {
 #[inline]
 pub fn dial_address(address: &str) -> String {
     argument(address).unwrap_or_else(|| address.to_owned())
+}
+
+/// Returns the size of a buffer that is limited by count: `limit`, unless the soak test has lowered
+/// it with `retain-at-most`. All nodes of a cluster must have the same setting.
+#[inline]
+pub(crate) fn retention(limit: usize) -> usize {
+    static LOWERED: LazyLock<Option<usize>> =
+        LazyLock::new(|| argument("retain-at-most")?.parse().ok());
+    LOWERED.map_or(limit, |lowered| lowered.min(limit))
 }
 
 /// Kills the process if the failpoint `name` is active.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use imbl::Vector;
 pub use torii_resource::audit::{AuditEntry, AuditRecord, BrokenChain, verify};
 
+use crate::sim::failpoint::retention;
 use crate::state::digest::Digest;
 
 /// Approximate number of changes retained; the oldest records are dropped first. The limit is a
@@ -44,7 +45,7 @@ impl AuditLog {
     pub(crate) fn push(&mut self, record: Arc<AuditRecord>) {
         self.change_count += weight(&record);
         self.records.push_back(record);
-        while self.change_count > MAX_RETAINED_CHANGES && self.records.len() > 1 {
+        while self.change_count > retention(MAX_RETAINED_CHANGES) && self.records.len() > 1 {
             let Some(oldest) = self.records.pop_front() else {
                 break;
             };

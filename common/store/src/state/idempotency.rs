@@ -9,6 +9,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::sim::failpoint::retention;
 use crate::state::command::Committed;
 use crate::state::digest::Digest;
 
@@ -100,7 +101,7 @@ impl IdempotencyCache {
             self.order.remove(&old);
         }
         self.order.insert(sequence, key);
-        while self.order.len() > MAX_KEYS {
+        while self.order.len() > retention(MAX_KEYS) {
             let Some((oldest, key)) = self.order.get_min().cloned() else {
                 break;
             };
