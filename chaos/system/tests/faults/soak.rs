@@ -53,7 +53,7 @@ async fn resource_use_levels_off() {
             samples.take(&site).await;
         }
     };
-    let mut rounds = 0;
+    let mut rounds = 0_usize;
     let churn = async {
         let mut ticks = interval(minute / setting("TORII_SOAK_RATE", 15));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -61,7 +61,7 @@ async fn resource_use_levels_off() {
         while ticks.tick().await < end {
             churn::round(&site, rounds).await;
             rounds += 1;
-            if rounds % 100 == 0 {
+            if rounds.is_multiple_of(100) {
                 timeline.record(format!("{rounds} rounds"));
             }
         }
