@@ -1,7 +1,6 @@
 //! Checks that `purged <= snapshot <= applied <= committed <= last` on each node.
 //!
-//! openraft purges the log before it finishes installing a snapshot from the leader. In that case
-//! the complete snapshot must already be on disk.
+//! A node's metrics may not show its newest snapshot yet, so the snapshot on disk counts too.
 //!
 //! Entries covered by a snapshot count as committed, because the snapshot is the only evidence
 //! right after a restart or an installation.

@@ -12,7 +12,7 @@ use crate::oracle::feed::ObservedBatches;
 use crate::oracle::history::Recorder;
 use crate::sim::network::{PORT, PacketFaults};
 use crate::sim::process::{
-    DriverCommand, FinalState, NodeTask, SharedRunState, SimNodeHandle, run_process,
+    DriverCommand, FinalState, NodeOptions, SharedRunState, SimNodeHandle, run_process,
 };
 use crate::sim::trace::Trace;
 
@@ -76,17 +76,17 @@ impl SimCluster {
     /// Starts a cluster of `count` nodes, and `spare` nodes that wait to be added. Each node runs
     /// `clients` clients.
     pub fn start(seed: u64, count: usize, spare: usize, clients: u32, trace: Trace) -> Self {
-        Self::start_with(seed, count, spare, clients, trace, None)
+        Self::start_with(seed, count, spare, clients, trace, NodeOptions::default())
     }
 
-    /// Like `start`, but also runs `extra_task` on each node.
+    /// Like `start`, with options for the nodes.
     pub fn start_with(
         seed: u64,
         count: usize,
         spare: usize,
         clients: u32,
         trace: Trace,
-        extra_task: Option<NodeTask>,
+        options: NodeOptions,
     ) -> Self {
         torii_store::sim::simulated::seed(seed);
         let mut sim = turmoil::Builder::new()
@@ -109,7 +109,7 @@ impl SimCluster {
             seed,
             members,
             clients,
-            extra_task,
+            options,
             packet_faults: PacketFaults::new(seed ^ 0x57ea),
             recorder: Recorder::default(),
             batches: ObservedBatches::default(),

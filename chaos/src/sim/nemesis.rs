@@ -25,6 +25,7 @@ enum Recovery {
     Repair(usize, usize),
     Release(usize, usize),
     Delay,
+    WideArea,
     Packets,
     Restart(usize),
     FastDisk(usize),
@@ -236,6 +237,7 @@ impl Nemesis {
         }
         recover(cluster, &Recovery::Packets);
         recover(cluster, &Recovery::Delay);
+        recover(cluster, &Recovery::WideArea);
     }
 
     /// Restarts every process that is down or has stopped on its own.
@@ -321,6 +323,21 @@ impl Nemesis {
                     .sim()
                     .set_max_message_latency(Duration::from_millis(max_latency));
                 self.schedule(cluster, 200..2000, Recovery::Delay);
+            }
+            Fault::WideArea => {
+                let round_trip = Duration::from_millis(self.rng.random_range(10..70));
+                let delays = if self.rng.random_bool(0.5) {
+                    let distant = self.random_pair(cluster).0;
+                    vec![(node_name(cluster, distant), round_trip)]
+                } else {
+                    let nodes = 0..cluster.nodes.len();
+                    nodes
+                        .map(|node| (node_name(cluster, node), round_trip / 2))
+                        .collect()
+                };
+                cluster.log(format_args!("wide-area delays: {delays:?}"));
+                cluster.packet_faults.set_delays(delays);
+                self.schedule(cluster, 500..4000, Recovery::WideArea);
             }
             Fault::Loss => {
                 cluster
@@ -453,6 +470,7 @@ fn recover(cluster: &mut SimCluster, recovery: &Recovery) {
         Recovery::Delay => cluster
             .sim()
             .set_max_message_latency(Duration::from_millis(6)),
+        Recovery::WideArea => cluster.packet_faults.set_delays([]),
         Recovery::Packets => cluster.packet_faults.set(0.0, 0.0),
         Recovery::Restart(node_index) => cluster.restart(node_index),
         Recovery::FastDisk(node_index) => {

@@ -1,8 +1,10 @@
-//! Measures write availability during partial partitions that leave a majority connected.
+//! Measures write availability during partial partitions that leave a majority connected, and on
+//! a wide-area network.
 
 use std::time::Duration;
 
 use crate::sim::cluster::{SimCluster, SimNode};
+use crate::sim::process::NodeOptions;
 use crate::sim::trace::Trace;
 
 /// Simulated duration of the partition, and of the observation period after it heals.
@@ -138,6 +140,62 @@ pub fn count_leader_changes(seed: u64) -> Result<u64, String> {
         WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, settled_at)?;
     }
     Ok(highest_term(&cluster) - before)
+}
+
+/// Conditions under which a cluster with default timeouts must keep its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deployment {
+    /// All nodes are 300 ms apart, with jitter and 1 % loss.
+    ThreeRegions,
+    /// One follower is 300 ms from the others.
+    DistantFollower,
+    /// The leader is 300 ms from the others.
+    DistantLeader,
+    /// The leader's fsync takes up to 5 s.
+    SlowLeaderDisk,
+}
+
+/// Runs a cluster with default timeouts for a minute. Returns the number of elections and the
+/// fewest writes that a node acknowledged in that time. The clients also read, and wait for each
+/// response.
+///
+/// # Errors
+/// Fails if the cluster does not start or a process exits.
+pub fn run_deployment(seed: u64, deployment: Deployment) -> Result<(u64, u64), String> {
+    let options = NodeOptions {
+        default_settings: true,
+        ..NodeOptions::default()
+    };
+    let mut cluster = SimCluster::start_with(seed, 3, 0, 2, Trace::new(false), options);
+    let name = |node_index: usize| format!("n{}", node_index % 3 + 1);
+    let (faults, round_trip) = (cluster.packet_faults.clone(), Duration::from_millis(300));
+    if deployment == Deployment::ThreeRegions {
+        faults.set_delays((0..3).map(|node| (name(node), round_trip / 2)));
+        let jitter = Duration::from_millis(50);
+        cluster.sim().set_max_message_latency(jitter);
+    }
+    let leader = wait_for_leader(&mut cluster)?;
+    match deployment {
+        Deployment::ThreeRegions => faults.set(0.01, 0.0),
+        Deployment::DistantFollower => faults.set_delays([(name(leader + 1), round_trip)]),
+        Deployment::DistantLeader => faults.set_delays([(name(leader), round_trip)]),
+        Deployment::SlowLeaderDisk => {
+            let leader = cluster.nodes.get(leader);
+            leader.inspect(|node| node.machine.set_sync_latency(Duration::from_secs(5)));
+        }
+    }
+    let writes = |cluster: &SimCluster| -> Vec<u64> {
+        let nodes = cluster.nodes.iter();
+        nodes
+            .map(|node| node.handle.acknowledged_writes())
+            .collect()
+    };
+    let (term, before) = (highest_term(&cluster), writes(&cluster));
+    let end = cluster.elapsed() + Duration::from_secs(60);
+    WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, end)?;
+    let written = writes(&cluster).into_iter().zip(before);
+    let fewest = written.map(|(after, before)| after - before).min();
+    Ok((highest_term(&cluster) - term, fewest.unwrap_or(0)))
 }
 
 fn highest_term(cluster: &SimCluster) -> u64 {

@@ -112,13 +112,22 @@ impl SimNodeHandle {
 /// An extra task that runs alongside a node's store until the process stops.
 pub type NodeTask = fn(Store) -> Pin<Box<dyn Future<Output = ()>>>;
 
+/// Variations of the process that runs on each node.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NodeOptions {
+    /// A task to run alongside the store.
+    pub extra_task: Option<NodeTask>,
+    /// Whether to use the store's default timeouts and snapshot settings instead of small ones.
+    pub default_settings: bool,
+}
+
 /// Settings and records shared by all nodes of a run.
 #[derive(Clone, Debug)]
 pub(super) struct SharedRunState {
     pub(super) seed: u64,
     pub(super) members: Vec<Member>,
     pub(super) clients: u32,
-    pub(super) extra_task: Option<NodeTask>,
+    pub(super) options: NodeOptions,
     pub(super) packet_faults: PacketFaults,
     pub(super) recorder: Recorder,
     pub(super) batches: ObservedBatches,
@@ -127,27 +136,26 @@ pub(super) struct SharedRunState {
 
 /// Returns a configuration with frequent small snapshots, small chunks and a short watch history.
 /// Half of the nodes use one log entry per command, so that several entries are in flight.
-fn store_config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
+fn store_config(shared: &SharedRunState, member: &Member) -> StoreConfig {
     let mut config = StoreConfig::replicated(
         member,
-        members,
+        shared.members.clone(),
         "/simulated",
         StoreKeys::from_secret([7; 32]),
     );
     config.history_max_batches = 8;
-    if (seed ^ member.id).count_ones().is_multiple_of(2) {
+    if (shared.seed ^ member.id).count_ones().is_multiple_of(2) {
         config.max_commands_per_entry = 1;
     }
-    config.snapshot_interval_entries = 25;
-    config.snapshot_retained_entries = 5;
-    config.snapshot_chunk_bytes = 300;
-    config.request_timeout = Duration::from_secs(2);
     config.consistency_check_interval = Duration::from_millis(700);
-    config.timeouts = RaftTimeouts {
-        heartbeat: Duration::from_millis(50),
-        election_min: Duration::from_millis(120),
-        election_max: Duration::from_millis(240),
-    };
+    if !shared.options.default_settings {
+        config.snapshot_interval_entries = 25;
+        config.snapshot_retained_entries = 5;
+        config.snapshot_chunk_bytes = 300;
+        config.request_timeout = Duration::from_secs(2);
+        let short = RaftTimeouts::new(Duration::from_millis(60), Duration::from_millis(240));
+        config.timeouts = short.unwrap_or_default();
+    }
     config
 }
 
@@ -163,8 +171,9 @@ pub(super) async fn run_process(
         let member = state.member.clone().ok_or("node has no identity")?;
         (state.incarnation, member, state.join)
     };
-    let (mailbox, dispatcher) = Mailbox::open(shared.packet_faults.clone(), incarnation).await?;
-    let mut config = store_config(shared.seed, &member, shared.members.clone());
+    let (mailbox, dispatcher) =
+        Mailbox::open(shared.packet_faults.clone(), &handle.name, incarnation).await?;
+    let mut config = store_config(&shared, &member);
     config.join = join;
     let store =
         match Store::open_simulated(config, PeerTransport::messages(mailbox), &machine).await {
@@ -188,7 +197,7 @@ pub(super) async fn run_process(
         handle.clone(),
         shared.batches.clone(),
     ));
-    if let Some(extra_task) = shared.extra_task {
+    if let Some(extra_task) = shared.options.extra_task {
         tokio::task::spawn_local(extra_task(store.clone()));
     }
     for number in 0..shared.clients {

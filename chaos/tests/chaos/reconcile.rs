@@ -8,6 +8,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use tokio::sync::Notify;
 use torii_chaos::sim::cluster::{SimCluster, SimNode};
+use torii_chaos::sim::process::NodeOptions;
 use torii_chaos::sim::trace::Trace;
 use torii_reconcile::{ReconcilePlan, ReconcileStatus, Reconciler};
 use torii_resource::ResourceKey;
@@ -87,8 +88,17 @@ fn run_until(cluster: &mut SimCluster, condition: impl Fn(&[SimNode]) -> bool) {
 #[test]
 fn new_leader_finishes_interrupted_reconciliation() {
     for seed in 1..=3 {
-        let mut cluster =
-            SimCluster::start_with(seed, 3, 0, 0, Trace::new(false), Some(run_reconciler));
+        let mut cluster = SimCluster::start_with(
+            seed,
+            3,
+            0,
+            0,
+            Trace::new(false),
+            NodeOptions {
+                extra_task: Some(run_reconciler),
+                ..NodeOptions::default()
+            },
+        );
         run_until(&mut cluster, |nodes| {
             nodes
                 .iter()

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use torii_chaos::sim::nemesis::Fault;
 use torii_chaos::sim::partition::{
-    PARTITION_KINDS, count_leader_changes, max_write_gap, max_write_gap_after_restart,
+    Deployment, PARTITION_KINDS, count_leader_changes, max_write_gap, max_write_gap_after_restart,
+    run_deployment,
 };
 use torii_chaos::sim::{RunPlan, run};
 
@@ -108,6 +109,20 @@ fn restarted_node_serves_within_one_second_while_another_is_down() {
 #[test]
 fn follower_restart_does_not_change_leader() {
     assert_eq!(count_leader_changes(2), Ok(0));
+}
+
+#[test]
+fn default_timeouts_keep_the_leader_across_regions_and_with_a_slow_disk() {
+    for deployment in [
+        Deployment::ThreeRegions,
+        Deployment::DistantFollower,
+        Deployment::DistantLeader,
+        Deployment::SlowLeaderDisk,
+    ] {
+        let (elections, writes) = run_deployment(1, deployment).unwrap();
+        println!("{deployment:?}: {elections} elections, {writes} writes");
+        assert!(elections == 0 && writes >= 20, "{deployment:?}");
+    }
 }
 
 #[test]

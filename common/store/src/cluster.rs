@@ -1,9 +1,10 @@
-//! Cluster coordination: elections, membership, peer RPCs and consistency checks.
+//! Cluster coordination: membership, peer RPCs and consistency checks.
 
 pub(crate) mod consistency_check;
-pub(crate) mod election;
 pub(crate) mod leader;
 pub mod members;
+pub(crate) mod monitor;
 pub mod peer;
 pub(crate) mod rollback_check;
 pub(crate) mod status;
+pub mod timing;

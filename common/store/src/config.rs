@@ -115,27 +115,97 @@ impl StoreConfig {
     }
 }
 
-/// Raft timers.
-///
-/// A follower that receives no heartbeat campaigns after the maximum election timeout (the leader
-/// lease) plus a random election timeout, which is 0.5 to 0.6 s with the defaults. A leader that
-/// cannot reach a quorum steps down within three times the maximum election timeout.
+/// Raft timers. The defaults suit round-trip times of up to 300 ms between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimeouts {
-    /// Interval between leader heartbeats. Also the timeout of one `AppendEntries` RPC.
-    pub heartbeat: Duration,
-    /// Minimum election timeout. Must be greater than `heartbeat`.
-    pub election_min: Duration,
-    /// Maximum election timeout. Must be greater than `election_min`.
-    pub election_max: Duration,
+    heartbeat: Duration,
+    election: Duration,
+}
+
+/// Raft timers that cannot work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidRaftTimeouts {
+    /// The heartbeat interval is out of range.
+    #[error("the heartbeat interval is {0:?}, but must be between 10ms and 15s")]
+    Heartbeat(Duration),
+    /// The election timeout is out of range.
+    #[error(
+        "the election timeout is {election:?}, but must be between {minimum:?} (four heartbeat intervals) and 60s"
+    )]
+    Election {
+        /// The election timeout.
+        election: Duration,
+        /// The least election timeout for the heartbeat interval.
+        minimum: Duration,
+    },
+}
+
+impl RaftTimeouts {
+    /// Timers for a node without peers. It exchanges no heartbeats, so they need only be valid.
+    pub(crate) const SINGLE_NODE: Self = Self {
+        heartbeat: Duration::from_secs(15),
+        election: Duration::from_secs(60),
+    };
+
+    /// Validates a heartbeat interval and an election timeout.
+    ///
+    /// # Errors
+    /// See [`InvalidRaftTimeouts`].
+    pub fn new(heartbeat: Duration, election: Duration) -> Result<Self, InvalidRaftTimeouts> {
+        if !(Duration::from_millis(10)..=Self::SINGLE_NODE.heartbeat).contains(&heartbeat) {
+            return Err(InvalidRaftTimeouts::Heartbeat(heartbeat));
+        }
+        let minimum = heartbeat * 4;
+        if !(minimum..=Self::SINGLE_NODE.election).contains(&election) {
+            return Err(InvalidRaftTimeouts::Election { election, minimum });
+        }
+        Ok(Self {
+            heartbeat,
+            election,
+        })
+    }
+
+    /// Returns the interval between the leader's heartbeats. It is also the timeout of one
+    /// heartbeat, so it must exceed the round-trip time.
+    pub fn heartbeat(&self) -> Duration {
+        self.heartbeat
+    }
+
+    /// Returns how long a leader stays in office without a response from a quorum. A follower
+    /// campaigns after 1.5 to 2 times as long without a heartbeat, or at once if the leader refuses
+    /// connections.
+    pub fn election(&self) -> Duration {
+        self.election
+    }
+
+    /// Returns the delay before a failed request to a peer is repeated.
+    pub(crate) fn retry_delay(&self) -> Duration {
+        self.heartbeat.min(Duration::from_millis(100))
+    }
 }
 
 impl Default for RaftTimeouts {
     fn default() -> Self {
         Self {
-            heartbeat: Duration::from_millis(130),
-            election_min: Duration::from_millis(200),
-            election_max: Duration::from_millis(300),
+            heartbeat: Duration::from_millis(500),
+            election: Duration::from_secs(2),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn election_timeout_is_at_least_four_heartbeats() {
+        let new = |heartbeat, election| {
+            let [heartbeat, election] = [heartbeat, election].map(Duration::from_millis);
+            RaftTimeouts::new(heartbeat, election)
+        };
+        assert_eq!(new(500, 2000), Ok(RaftTimeouts::default()));
+        for (heartbeat, election) in [(500, 1999), (500, 60_001), (9, 2000), (u64::MAX, 2000)] {
+            assert!(new(heartbeat, election).is_err(), "{heartbeat} {election}");
         }
     }
 }

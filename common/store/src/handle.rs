@@ -5,27 +5,27 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use torii_proto::torii::peer::v1::raft_peer_server::RaftPeerServer;
 use torii_resource::Revision;
 
 use crate::cluster::consistency_check::ConsistencyCheck;
-use crate::cluster::election::task::Elections;
 use crate::cluster::leader::ProposalBatcher;
 use crate::cluster::members::{Membership, Node};
+use crate::cluster::monitor::PeerMonitor;
 use crate::cluster::peer::client::Peers;
 use crate::cluster::peer::transport::PeerTransport;
 use crate::cluster::rollback_check::task::RollbackCheck;
 use crate::cluster::rollback_check::{PeerAcks, StartupPhaseHandle};
 use crate::cluster::status::{self, StopReason};
+use crate::cluster::timing::{ClusterTiming, TimingRecorder};
 use crate::config::{RaftTimeouts, StoreConfig};
 use crate::disk::encryption::StoreKeys;
 use crate::disk::quarantine;
 use crate::disk::writer::DiskTask;
 use crate::env::{DiskReserve, OsEnv, StoreEnv};
 use crate::error::{Error, OpenError};
-use crate::handle::transfer::TransferInProgress;
 use crate::metrics;
 use crate::open::{self, OpenedStore};
 use crate::raft::log::LogReader;
@@ -78,7 +78,9 @@ pub(crate) struct Inner {
     batcher: ProposalBatcher,
     keys: StoreKeys,
     timeouts: RaftTimeouts,
-    transfer: TransferInProgress,
+    timing: Arc<TimingRecorder>,
+    /// See [`PeerMonitor::stream_broken`].
+    stream_broken: Arc<Notify>,
     phase: StartupPhaseHandle,
     peer_acks: Arc<PeerAcks>,
     inconsistent: watch::Sender<Vec<Node>>,
@@ -133,12 +135,14 @@ impl Store {
         env: Arc<dyn StoreEnv>,
     ) -> Result<Self, OpenError> {
         let opened = open::open(&config, transport, &env).await?;
-        let lost_leader = watch::Sender::new(None);
+        let timing = Arc::new(TimingRecorder::default());
+        metrics::set_heartbeat_interval(config.timeouts.heartbeat());
         let (members, stop_reason) =
-            status::spawn_watcher(&opened, lost_leader.subscribe(), config.node_id);
+            status::spawn_watcher(&opened, Arc::clone(&timing), config.node_id);
         let OpenedStore {
             raft,
             stop_tx,
+            lost_leader,
             supervisor,
             watch_hub,
             applied,
@@ -164,19 +168,21 @@ impl Store {
             timeouts,
             contacts: config.peers.clone(),
         };
-        let elections = Elections {
-            local_id: config.node_id,
+        let stream_broken = Arc::new(Notify::new());
+        let monitor = PeerMonitor {
             raft: raft.clone(),
-            log: reader.clone(),
             peers: Arc::clone(&peers),
+            members: members.clone(),
             lost_leader,
+            stream_broken: Arc::clone(&stream_broken),
+            timing: Arc::clone(&timing),
             timeouts,
         };
         supervisor.spawn("store-elections", async move {
             if !is_only_voter {
                 rollback_check.run().await;
             }
-            elections.run().await;
+            monitor.run().await;
         });
         let inconsistent = watch::Sender::new(Vec::new());
         let consistency_check = ConsistencyCheck {
@@ -205,7 +211,8 @@ impl Store {
             batcher,
             keys,
             timeouts,
-            transfer: TransferInProgress::default(),
+            timing,
+            stream_broken,
             phase,
             peer_acks,
             inconsistent,
@@ -276,7 +283,7 @@ impl Store {
                 "it is committed but not yet applied on this node".into(),
             ));
         }
-        metrics::record_commit(start.elapsed());
+        self.inner.timing.record_commit(start.elapsed());
         result
     }
 
@@ -287,7 +294,8 @@ impl Store {
     /// this node has stopped.
     pub async fn linearizable(&self) -> Result<View, Error> {
         let deadline = Instant::now() + self.inner.request_timeout;
-        let read_index = self.inner.read_index(deadline).await?;
+        let read_index = self.inner.read_index(deadline).await;
+        let read_index = read_index.inspect_err(|_| metrics::record_read_failure())?;
         if self.inner.wait_until_applied(read_index, deadline).await {
             Ok(self.view())
         } else {
@@ -376,6 +384,11 @@ impl Store {
     /// Watches this node's view of the members, voters, leader and term.
     pub fn members(&self) -> watch::Receiver<Membership> {
         self.inner.members.clone()
+    }
+
+    /// Returns what this node has measured about the network and the elections.
+    pub fn timing(&self) -> ClusterTiming {
+        self.inner.timing.timing(self.inner.timeouts)
     }
 
     /// Returns whether this node considers itself the leader. It may have just been deposed, so an

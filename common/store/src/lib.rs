@@ -60,8 +60,9 @@ pub mod watch;
 
 pub use cluster::members::{Member, Membership, Node, node_id};
 pub use cluster::peer::rpc::{PeerRpc, RpcError};
-pub use cluster::peer::transport::{CallFuture, Messages, PeerTransport, tune_endpoint};
-pub use config::{RaftTimeouts, StoreConfig};
+pub use cluster::peer::transport::{CallFuture, Messages, PeerTransport, Replies, tune_endpoint};
+pub use cluster::timing::ClusterTiming;
+pub use config::{InvalidRaftTimeouts, RaftTimeouts, StoreConfig};
 pub use disk::encryption::{StoreKeyError, StoreKeys};
 pub use error::{Error, OpenError};
 pub use handle::{KeyRotationError, PeerService, Restore, Store, UnreachableVoter};

@@ -18,6 +18,14 @@ pub const INCONSISTENT_NODES: &str = "torii_store_inconsistent_nodes";
 pub const DISK_FULL: &str = "torii_store_disk_full";
 /// Counter: responses in which a follower was missing entries that it had acknowledged.
 pub const FOLLOWER_LOG_REVERSIONS: &str = "torii_store_follower_log_reversions_total";
+/// Gauge, by `peer`: round-trip time to another node in seconds, or NaN while it does not respond.
+pub const PEER_ROUND_TRIP_SECONDS: &str = "torii_store_peer_round_trip_seconds";
+/// Gauge: the configured heartbeat interval in seconds.
+pub const HEARTBEAT_INTERVAL_SECONDS: &str = "torii_store_heartbeat_interval_seconds";
+/// Counter: leaders that this node has seen elected.
+pub const ELECTIONS: &str = "torii_store_elections_total";
+/// Counter: linearizable reads that no leader confirmed in time.
+pub const READ_FAILURES: &str = "torii_store_read_failures_total";
 
 /// Registers the metric descriptions. Call once, after installing the recorder.
 pub fn describe() {
@@ -43,6 +51,39 @@ pub fn describe() {
         FOLLOWER_LOG_REVERSIONS,
         "Number of responses in which a follower was missing log entries that it had acknowledged."
     );
+    metrics::describe_gauge!(
+        PEER_ROUND_TRIP_SECONDS,
+        "Round-trip time to another node, or NaN while it does not respond."
+    );
+    metrics::describe_gauge!(
+        HEARTBEAT_INTERVAL_SECONDS,
+        "Configured Raft heartbeat interval, which must exceed the round-trip time."
+    );
+    metrics::describe_counter!(
+        ELECTIONS,
+        "Number of leaders that this node has seen elected."
+    );
+    metrics::describe_counter!(
+        READ_FAILURES,
+        "Number of linearizable reads that no leader confirmed in time."
+    );
+}
+
+pub(crate) fn set_round_trip(peer: &str, round_trip: Option<Duration>) {
+    let seconds = round_trip.map_or(f64::NAN, |round_trip| round_trip.as_secs_f64());
+    metrics::gauge!(PEER_ROUND_TRIP_SECONDS, "peer" => peer.to_owned()).set(seconds);
+}
+
+pub(crate) fn set_heartbeat_interval(interval: Duration) {
+    metrics::gauge!(HEARTBEAT_INTERVAL_SECONDS).set(interval.as_secs_f64());
+}
+
+pub(crate) fn record_election() {
+    metrics::counter!(ELECTIONS).increment(1);
+}
+
+pub(crate) fn record_read_failure() {
+    metrics::counter!(READ_FAILURES).increment(1);
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::SnapshotPolicy;
-use openraft::error::{InitializeError, RaftError};
+use openraft::storage::RaftLogStorageExt as _;
+use openraft::{EntryPayload, SnapshotPolicy};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -24,23 +24,15 @@ use crate::disk::{Disk, DiskWrite, LogScan, Slot};
 use crate::env::{StoreEnv, run_blocking};
 use crate::error::OpenError;
 use crate::raft::compaction;
-use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::{self, LogStore};
 use crate::raft::network::Network;
+use crate::raft::runtime::seeded;
 use crate::raft::snapshot::SnapshotStore;
 use crate::raft::state_machine::StateMachine;
-use crate::raft::types::{Peer, Raft};
+use crate::raft::types::{Entry, Peer, Raft, Vote, log_id};
 use crate::sim::failpoint;
 use crate::supervisor::StoreSupervisor;
 use crate::watch::{RetentionLimits, WatchHub};
-
-/// Timers for a node without peers. It exchanges no heartbeats, so the values only need to be
-/// valid.
-const SINGLE_NODE_TIMEOUTS: RaftTimeouts = RaftTimeouts {
-    heartbeat: Duration::from_secs(2),
-    election_min: Duration::from_secs(4),
-    election_max: Duration::from_secs(6),
-};
 
 /// The node that owns a data directory.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +46,8 @@ pub(crate) struct OpenedStore {
     pub(crate) raft: Raft,
     /// Publishes the reason why the store stops.
     pub(crate) stop_tx: watch::Sender<StopReason>,
+    /// See [`set_lost_leader`](crate::cluster::status::set_lost_leader).
+    pub(crate) lost_leader: watch::Sender<Option<Vote>>,
     pub(crate) supervisor: StoreSupervisor,
     pub(crate) watch_hub: WatchHub,
     pub(crate) applied: watch::Receiver<u64>,
@@ -106,15 +100,16 @@ pub(crate) async fn open(
             .map_err(|error| OpenError::from_io(&log_path, &error))?
     };
     let node = config.node_id;
-    let log = LogStore::new(
-        node,
-        disk,
-        &scan,
-        writer,
-        Arc::clone(&snapshot_store),
-        simulated,
-    )
-    .map_err(|error| OpenError::from_io(&log_path, &error))?;
+    let cache_bytes = if config.is_single() && config.address.is_empty() {
+        log::SINGLE_NODE_CACHE_BYTES
+    } else {
+        log::CACHE_BYTES
+    };
+    let mut log = LogStore::new(node, disk, &scan, writer, cache_bytes)
+        .map_err(|error| OpenError::from_io(&log_path, &error))?;
+    if log.is_new() && !config.join {
+        bootstrap(&mut log, config).await?;
+    }
     let watch_hub = WatchHub::new(RetentionLimits {
         max_batches: failpoint::retention(config.history_max_batches),
         max_bytes: config.history_max_bytes,
@@ -125,7 +120,6 @@ pub(crate) async fn open(
         snapshot_store,
         loaded,
         watch_hub.clone(),
-        log.flush_progress(),
         keys.clone(),
         simulated,
     );
@@ -136,31 +130,31 @@ pub(crate) async fn open(
     );
     let peers = Peers::new(transport, config.peers.clone(), &config.timeouts);
     let peers = Arc::new(peers);
-    let flush_progress = log.flush_progress();
     let peer_acks = Arc::new(PeerAcks::default());
+    let lost_leader = watch::Sender::new(None);
     let network = Network {
+        lost_leader: lost_leader.subscribe(),
         local_id: config.node_id,
         peers: Arc::clone(&peers),
         peer_acks: Arc::clone(&peer_acks),
-        flush_progress: flush_progress.clone(),
-        max_stall: config.timeouts.heartbeat,
+        timeouts: config.timeouts,
         #[cfg(feature = "mutants")]
         acknowledged: Arc::default(),
     };
     let timeouts = raft_timeouts(config);
     let raft_config = Arc::new(raft_config(config, timeouts)?);
-    let raft = Box::pin(Raft::new(
+    let raft = Box::pin(seeded(Raft::new(
         config.node_id,
         raft_config,
         network,
         log,
         state_machine,
-    ))
+    )))
     .await
     .map_err(|error| OpenError::Raft(error.to_string()))?;
     let stop_tx = watch::Sender::new(StopReason::Running);
     let supervisor = StoreSupervisor::new(raft.clone(), stop_tx.clone());
-    let is_only_voter = initialize(&raft, config, &flush_progress).await?;
+    let is_only_voter = lead_if_only_voter(&raft, config).await?;
     supervisor.spawn(
         "store-compaction",
         compaction::run(raft.clone(), compaction_due),
@@ -168,6 +162,7 @@ pub(crate) async fn open(
     Ok(OpenedStore {
         raft,
         stop_tx,
+        lost_leader,
         supervisor,
         watch_hub,
         applied,
@@ -259,7 +254,7 @@ fn claim_data_dir(
 fn raft_timeouts(config: &StoreConfig) -> RaftTimeouts {
     // A node with an address may gain peers later.
     if config.is_single() && config.address.is_empty() {
-        SINGLE_NODE_TIMEOUTS
+        RaftTimeouts::SINGLE_NODE
     } else {
         config.timeouts
     }
@@ -282,16 +277,23 @@ fn raft_config(
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let raft = openraft::Config {
         cluster_name: "torii".into(),
-        heartbeat_interval: millis(timeouts.heartbeat),
-        election_timeout_min: millis(timeouts.election_min),
-        election_timeout_max: millis(timeouts.election_max),
+        heartbeat_interval: millis(timeouts.heartbeat()),
+        // A read has to wait for a heartbeat in flight, so none is sent right after other traffic.
+        heartbeat_min_interval: Some(millis(timeouts.heartbeat() * 2 / 3)),
+        // A follower waits for the leader's lease, which is the maximum, and then for a random time
+        // in this range.
+        election_timeout_min: millis(timeouts.election() / 2),
+        election_timeout_max: millis(timeouts.election()),
+        enable_pre_vote: Some(true),
+        // A leader that can send but not receive must fall silent for the others to replace it.
+        quorum_loss_probe_interval: Some(millis(timeouts.election()) * 2),
         install_snapshot_timeout: millis(config.request_timeout),
         snapshot_max_chunk_size: config.snapshot_chunk_bytes.max(1),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_interval.max(1)),
         max_in_snapshot_log_to_keep: retained_entries,
-        // A follower that lags further receives a snapshot.
+        // A new learner has caught up once it lags by no more than this.
         replication_lag_threshold: snapshot_interval.saturating_mul(2).max(2),
-        // Elections are triggered by `cluster::election`, which adds pre-vote.
+        // Enabled after the rollback check.
         enable_elect: false,
         ..openraft::Config::default()
     };
@@ -299,67 +301,49 @@ fn raft_config(
         .map_err(|error| OpenError::Config(error.to_string()))
 }
 
-/// Bootstraps the cluster on the first start. Returns whether this node is the only voter.
+/// Writes the initial members as the first entry.
 ///
-/// Every node initializes with the same members, so all write the same first entry. A node that
-/// already has a log or a vote never initializes again.
-async fn initialize(
-    raft: &Raft,
-    config: &StoreConfig,
-    flush_progress: &FlushProgress,
-) -> Result<bool, OpenError> {
-    let failed = |error: &dyn std::fmt::Display| OpenError::Raft(error.to_string());
-    let initialized = raft
-        .is_initialized()
-        .await
-        .map_err(|error| failed(&error))?;
-    if !initialized && config.join {
-        return Ok(false);
-    }
-    if !initialized {
-        let members: BTreeMap<u64, Peer> = config
-            .initial_members()
-            .iter()
-            .map(|member| (member.id, member.into()))
-            .collect();
-        match Box::pin(raft.initialize(members)).await {
-            // `NotAllowed` means that a peer has already sent this node a vote or log entries.
-            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-            Err(error) => return Err(failed(&error)),
-        }
-    }
+/// `Raft::initialize` would give the entry a different log id on each node, and would campaign
+/// before the rollback check.
+async fn bootstrap(log: &mut LogStore, config: &StoreConfig) -> Result<(), OpenError> {
+    let members = config.initial_members();
+    let members = members.iter().map(|member| (member.id, member.into()));
+    let entry = Entry {
+        log_id: log_id(0, 0, 0),
+        payload: EntryPayload::Membership(members.collect::<BTreeMap<u64, Peer>>().into()),
+    };
+    let appended = log.blocking_append([entry]).await;
+    appended.map_err(|error| OpenError::Raft(error.to_string()))
+}
+
+/// Returns whether this node is the only voter, after electing it if so.
+async fn lead_if_only_voter(raft: &Raft, config: &StoreConfig) -> Result<bool, OpenError> {
     let local_id = config.node_id;
     let voter_sets = raft
         .with_raft_state(|state| {
-            let membership = state.membership_state.effective().membership();
-            membership.get_joint_config().clone()
+            state
+                .membership_state
+                .effective()
+                .get_joint_config()
+                .clone()
         })
         .await
-        .map_err(|error| failed(&error))?;
-    flush_progress.set_voters(&voter_sets);
+        .map_err(|error| OpenError::Raft(error.to_string()))?;
     let is_only_voter = voter_sets == [BTreeSet::from([local_id])];
     #[cfg(feature = "mutants")]
     if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::OldDataServe) {
         return Ok(true);
     }
     if is_only_voter {
-        become_sole_leader(raft, initialized, config).await?;
+        become_sole_leader(raft, config).await?;
     }
     Ok(is_only_voter)
 }
 
 /// Elects the only voter and waits until it has applied its whole log.
-async fn become_sole_leader(
-    raft: &Raft,
-    elect: bool,
-    config: &StoreConfig,
-) -> Result<(), OpenError> {
-    if elect {
-        raft.trigger()
-            .elect()
-            .await
-            .map_err(|error| OpenError::Raft(error.to_string()))?;
-    }
+async fn become_sole_leader(raft: &Raft, config: &StoreConfig) -> Result<(), OpenError> {
+    let elected = raft.trigger().elect(false).await;
+    elected.map_err(|error| OpenError::Raft(error.to_string()))?;
     let local_id = config.node_id;
     raft.wait(Some(config.request_timeout))
         .metrics(

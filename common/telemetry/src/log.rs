@@ -107,27 +107,23 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, JsonFields> for Json
     }
 }
 
-/// Suffixes of messages that openraft logs as errors although they are expected: a node that is
-/// down does not vote, or a state query was abandoned or arrived during shutdown. A global control
-/// plane without a leader reports that through readiness instead.
-const HARMLESS_SUFFIXES: [&str; 3] = [
-    "while requesting vote",
+/// Parts of messages that openraft logs as errors although they are expected: a request was
+/// abandoned or arrived during shutdown. openraft logs a real failure separately.
+const HARMLESS_PHRASES: [&str; 4] = [
     "to-Raft tx send error",
     "with_raft_state: rx recv error",
+    "failed to receive from RaftCore",
+    ": raft stopped",
 ];
 
-/// The whole message that openraft logs when a node does not answer a vote request in time, for
-/// example because it is still starting.
-const VOTE_TIMEOUT: &str = "timeout";
-
 /// Returns whether an event is a harmless openraft error. Only the message text identifies these
-/// events, so a store test triggers each of them and fails if openraft rewords one.
+/// events, so a store test triggers them and fails if openraft rewords one.
 pub fn is_harmless(event: &Event<'_>) -> bool {
-    let mut harmless = HarmlessVisitor::default();
+    let mut harmless = HarmlessVisitor(false);
     if event.metadata().target().starts_with("openraft::") {
         event.record(&mut harmless);
     }
-    harmless.known_message || harmless.request_failed && harmless.stopped
+    harmless.0
 }
 
 /// Layer that drops harmless openraft errors.
@@ -139,29 +135,16 @@ impl<S: Subscriber> Layer<S> for OpenraftFilter {
     }
 }
 
-#[derive(Default)]
-struct HarmlessVisitor {
-    /// The message ends with one of [`HARMLESS_SUFFIXES`], or is [`VOTE_TIMEOUT`].
-    known_message: bool,
-    /// The message reports a failed request to the Raft core.
-    request_failed: bool,
-    /// The Raft core was stopped on purpose. Otherwise the event reports a real failure.
-    stopped: bool,
-}
+/// Whether the message contains one of [`HARMLESS_PHRASES`].
+struct HarmlessVisitor(bool);
 
 impl Visit for HarmlessVisitor {
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        match field.name() {
-            "message" => {
-                let message = format!("{value:?}");
-                self.known_message = message == VOTE_TIMEOUT
-                    || HARMLESS_SUFFIXES
-                        .iter()
-                        .any(|suffix| message.ends_with(suffix));
-                self.request_failed = message.starts_with("failure ");
-            }
-            "core_result" => self.stopped = format!("{value:?}") == "Err(Stopped)",
-            _ => {}
+        if field.name() == "message" {
+            let message = format!("{value:?}");
+            self.0 = HARMLESS_PHRASES
+                .iter()
+                .any(|phrase| message.contains(phrase));
         }
     }
 }
@@ -192,23 +175,17 @@ mod tests {
         let writer = buffer.clone();
         let log = fmt().with_writer(move || writer.clone()).finish();
         tracing::subscriber::with_default(log.with(OpenraftFilter), || {
-            let error = "connection refused";
-            tracing::error!(target: "openraft::core::raft_core", error, "while requesting vote");
-            tracing::error!(target: "openraft::core::raft_core", error = "vote", "timeout");
-            tracing::error!(target: "openraft::core::raft_core", error, "quit");
-            let raft = "openraft::raft::Raft<_>::with_raft_state: rx recv";
-            tracing::error!(target: "openraft::raft", error, "{raft} error");
-            for core_result in ["Err(Stopped)", "Err(Panicked)"] {
-                tracing::error!(target: "openraft::raft::raft_inner", core_result = %core_result, "failure {raft}; message: 0");
+            for fatal in ["raft stopped", "panicked"] {
+                tracing::error!(target: "openraft::raft::raft_inner", "failed to send RaftMsg to RaftCore: Vote, error: {fatal}");
             }
+            tracing::error!(target: "torii_store", "write failed: raft stopped");
         });
         let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
-        assert!(text.contains("quit") && !text.contains("vote"), "{text}");
+        assert_eq!(text.lines().count(), 2, "{text}");
         assert!(
-            text.contains("Panicked") && !text.contains("Stopped"),
+            text.contains("panicked") && text.contains("write failed"),
             "{text}"
         );
-        assert!(!text.contains("recv error"), "{text}");
     }
 
     #[test]

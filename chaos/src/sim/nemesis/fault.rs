@@ -17,6 +17,9 @@ pub enum Fault {
     Hold,
     /// Increases network latency.
     Delay,
+    /// Adds a constant delay to all nodes or to one distant node. The round-trip time may exceed
+    /// the heartbeat interval.
+    WideArea,
     /// Drops random datagrams.
     Loss,
     /// Duplicates random datagrams.
@@ -52,7 +55,7 @@ pub enum Fault {
 }
 
 /// All fault kinds.
-pub const FAULTS: [Fault; 22] = [
+pub const FAULTS: [Fault; 23] = [
     Fault::Partition,
     Fault::Link,
     Fault::OneWay,
@@ -60,6 +63,7 @@ pub const FAULTS: [Fault; 22] = [
     Fault::DropOutbound,
     Fault::Hold,
     Fault::Delay,
+    Fault::WideArea,
     Fault::Loss,
     Fault::Duplicate,
     Fault::Crash,

@@ -1,10 +1,10 @@
 //! Leader-side handling of proposals and ReadIndex requests, both local and forwarded. Never
 //! forwards again, so a request takes at most one hop.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::ReadPolicy;
+use openraft::errors::{ClientWriteError, RaftError};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -51,14 +51,10 @@ async fn propose(
     if let Err(reason) = reserve.check() {
         return for_all(ProposeResult::DiskFull(reason));
     }
-    let (payload, logged) = Payload::new(commands).with_logged_flag();
+    let payload = Payload::new(commands);
     let Ok(result) = timeout(time_limit, Box::pin(raft.client_write(payload))).await else {
         return for_all(commit_timed_out(time_limit));
     };
-    // `ForwardToLeader` can also mean that this node lost leadership after appending the entry,
-    // which the next leader may still commit. Only an entry that never reached this node's log is
-    // definitely discarded.
-    let logged = logged.load(Ordering::Acquire);
     for_all(match result {
         Ok(response) if response.data.0.len() == count => {
             let index = response.log_id.index;
@@ -68,10 +64,10 @@ async fn propose(
                 .collect();
         }
         Ok(_) => ProposeResult::Unknown("the state machine returned no result".into()),
-        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) if !logged => {
-            ProposeResult::NotLeader("the contacted node is not the leader".into())
-        }
-        Err(RaftError::Fatal(fatal)) if !logged => ProposeResult::Stopped(fatal.to_string()),
+        // An entry that reached the log fails with `LogEntryDiscarded` instead.
+        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => ProposeResult::NotLeader(
+            "the contacted node is not the leader, or has lost its quorum".into(),
+        ),
         Err(error) => ProposeResult::Unknown(error.to_string()),
     })
 }
@@ -84,13 +80,8 @@ fn commit_timed_out(time_limit: Duration) -> ProposeResult {
 
 /// Confirms leadership with a quorum and returns the read index.
 pub(crate) async fn read_index(raft: &Raft) -> ReadIndex {
-    #[cfg(feature = "mutants")]
-    if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::ReadWithoutLeadership) {
-        let applied = raft.metrics().borrow().last_applied;
-        return Ok(applied.map_or(0, |id| id.index + 1));
-    }
-    match Box::pin(raft.get_read_log_id()).await {
-        Ok((log_id, _)) => Ok(log_id.map_or(0, |id| id.index + 1)),
+    match Box::pin(raft.get_read_linearizer(ReadPolicy::ReadIndex)).await {
+        Ok(linearizer) => Ok(linearizer.read_log_id().index() + 1),
         Err(error) => Err(error.to_string()),
     }
 }

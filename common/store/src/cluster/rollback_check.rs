@@ -13,7 +13,7 @@
 //!   Until its log has caught up with the longest one, it does not campaign and votes only for
 //!   candidates whose log is at least that long ([`decision`]).
 //!
-//! A voter that is unresponsive for ten maximum election timeouts is considered absent, provided
+//! A voter that is unresponsive for two election timeouts is considered absent, provided
 //! that the other voters and this node form a quorum. Otherwise no cluster could start with a node
 //! down. If a peer has already waited that long for the voter, this node tries it only once. The
 //! check therefore cannot detect the loss of an acknowledgment that only an absent node knows
@@ -30,6 +30,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::raft::log::LogReader;
+use crate::raft::stored;
 use crate::raft::types::{LogId, Raft, StoredMembership, Vote};
 
 pub(crate) use crate::cluster::rollback_check::peer_acks::PeerAcks;
@@ -39,7 +40,9 @@ pub(crate) use crate::cluster::rollback_check::phase::StartupPhaseHandle;
 /// `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AckedState {
+    #[serde(with = "stored")]
     pub(crate) vote: Vote,
+    #[serde(with = "stored")]
     pub(crate) last: Option<LogId>,
 }
 
@@ -56,10 +59,13 @@ impl AckedState {
 /// A node's Raft state according to its own disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodePosition {
+    #[serde(with = "stored")]
     pub(crate) vote: Vote,
     /// Last log id.
+    #[serde(with = "stored")]
     pub(crate) last: Option<LogId>,
     /// Latest membership known to the node.
+    #[serde(with = "stored")]
     pub(crate) membership: StoredMembership,
 }
 

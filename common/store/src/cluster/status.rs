@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use openraft::metrics::RaftServerMetrics;
+use openraft::rt::WatchReceiver as _;
 use openraft::{RaftMetrics, ServerState};
 use tokio::sync::watch;
 
 use crate::cluster::members::{Membership, Node};
+use crate::cluster::timing::TimingRecorder;
 use crate::open::OpenedStore;
-use crate::raft::types::{Peer, Vote};
+use crate::raft::types::{Types, Vote};
 use crate::watch::WatchHub;
 
 /// Whether the store has stopped, and why.
@@ -27,11 +29,10 @@ pub(crate) enum StopReason {
 /// Spawns the `store-status` task.
 ///
 /// When Raft stops, the task closes all watches and publishes the reason. Code that stops Raft
-/// deliberately must send its reason on `opened.stop_tx` beforehand. For `lost_leader`, see
-/// [`set_lost_leader`].
+/// deliberately must send its reason on `opened.stop_tx` beforehand.
 pub(crate) fn spawn_watcher(
     opened: &OpenedStore,
-    mut lost_leader: watch::Receiver<Option<Vote>>,
+    timing: Arc<TimingRecorder>,
     local_id: u64,
 ) -> (watch::Receiver<Membership>, watch::Receiver<StopReason>) {
     let (raft, watch_hub, requested) = (
@@ -40,10 +41,17 @@ pub(crate) fn spawn_watcher(
         opened.stop_tx.subscribe(),
     );
     let (peer_acks, peers) = (Arc::clone(&opened.peer_acks), Arc::clone(&opened.peers));
+    let mut lost_leader = opened.lost_leader.subscribe();
     let mut server = raft.server_metrics();
     let raft_metrics = raft.metrics();
     let initial = membership_from_metrics(&server.borrow_and_update(), None, local_id);
     peers.update_addresses(&initial.nodes);
+    let record_leader = move |members: &Membership| {
+        if let Some(leader) = members.leader {
+            timing.record_leader(members.term, leader);
+        }
+    };
+    record_leader(&initial);
     let (members, members_rx) = watch::channel(initial);
     let (stop_tx, stop_rx) = watch::channel(StopReason::Running);
     let guard = StopGuard { stop_tx, watch_hub };
@@ -57,6 +65,7 @@ pub(crate) fn spawn_watcher(
             let lost_leader = *lost_leader.borrow_and_update();
             let current =
                 membership_from_metrics(&server.borrow_and_update(), lost_leader, local_id);
+            record_leader(&current);
             peer_acks.retain_members(&current.nodes);
             peers.update_addresses(&current.nodes);
             members.send_if_modified(|members| {
@@ -70,7 +79,7 @@ pub(crate) fn spawn_watcher(
         members.send_modify(|members| members.leader = None);
         let requested = requested.borrow().clone();
         let reason = if requested == StopReason::Running {
-            failure_reason(&raft_metrics.borrow())
+            failure_reason(&raft_metrics.borrow_watched())
         } else {
             requested
         };
@@ -98,13 +107,13 @@ impl Drop for StopGuard {
     }
 }
 
-/// Records the vote of a leader that this node has lost, because the leader is unresponsive or has
-/// removed the node. `None` clears it.
+/// Records the vote of a leader that this node has lost, because the leader is unresponsive, has
+/// removed the node, or is this node without a quorum. `None` clears it.
 pub(crate) fn set_lost_leader(lost_leader: &watch::Sender<Option<Vote>>, vote: Option<Vote>) {
     lost_leader.send_if_modified(|current| std::mem::replace(current, vote) != vote);
 }
 
-fn failure_reason(metrics: &RaftMetrics<u64, Peer>) -> StopReason {
+fn failure_reason(metrics: &RaftMetrics<Types>) -> StopReason {
     match &metrics.running_state {
         Ok(()) => StopReason::Failed("Raft stopped unexpectedly".into()),
         Err(fatal) => StopReason::Failed(fatal.to_string()),
@@ -112,7 +121,7 @@ fn failure_reason(metrics: &RaftMetrics<u64, Peer>) -> StopReason {
 }
 
 fn membership_from_metrics(
-    metrics: &RaftServerMetrics<u64, Peer>,
+    metrics: &RaftServerMetrics<Types>,
     lost_leader: Option<Vote>,
     local_id: u64,
 ) -> Membership {
@@ -126,13 +135,15 @@ fn membership_from_metrics(
     });
     // A removed leader still holds a vote for itself.
     let is_leader = metrics.state == ServerState::Leader;
+    // Unlike `vote`, `current_leader` may not be on disk yet.
     let leader = metrics
         .current_leader
+        .filter(|leader| *leader == metrics.vote.leader_id.node_id)
         .filter(|_| lost_leader != Some(metrics.vote));
     Membership {
         nodes: nodes.collect(),
         leader: leader.filter(|leader| *leader != local_id || is_leader),
-        term: metrics.vote.leader_id().get_term(),
+        term: metrics.vote.leader_id.term,
         local_id,
     }
 }

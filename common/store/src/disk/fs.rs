@@ -54,9 +54,6 @@ pub(crate) trait StoreDir: std::fmt::Debug + Send + Sync + 'static {
     /// Renames a file, replacing any file named `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Creates a hard link. `to` must not exist.
-    fn link(&self, from: &str, to: &str) -> io::Result<()>;
-
     /// Unlinks a file.
     fn remove(&self, name: &str) -> io::Result<()>;
 
@@ -289,10 +286,6 @@ impl StoreDir for OsDir {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         fs::rename(self.path.join(from), self.path.join(to))
-    }
-
-    fn link(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::hard_link(self.path.join(from), self.path.join(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {

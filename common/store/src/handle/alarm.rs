@@ -15,8 +15,6 @@ use crate::error::Error;
 use crate::handle::forward::to_peer;
 use crate::handle::{Inner, Store};
 
-/// Timeout for the leader's response.
-const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a voter must be unresponsive to raise an alarm. Longer than a restart takes.
 const UNREACHABLE_THRESHOLD: Duration = Duration::from_secs(5);
 
@@ -69,7 +67,7 @@ impl Store {
         }
         let peer = to_peer(leader);
         let response = self.inner.peers.call(leader.id, &peer, call);
-        let response = timeout(LEADER_QUERY_TIMEOUT, response).await;
+        let response = timeout(self.inner.timeouts.election() / 2, response).await;
         let response =
             response.map_err(|_| unavailable(&format!("{} is not responding", leader.name)))?;
         let decoded = response.and_then(|response| decode(&peer, &response));

@@ -24,11 +24,7 @@ impl Inner {
     ) -> Result<(u64, Result<Committed, Error>), Error> {
         loop {
             let leader = self.wait_for_leader(deadline).await?;
-            let proposed = if leader.id == self.local_id
-                && let Some(reason) = self.transfer.reason()
-            {
-                ProposeResult::NotLeader(reason)
-            } else if leader.id == self.local_id {
+            let proposed = if leader.id == self.local_id {
                 let remaining = deadline - Instant::now();
                 self.batcher.propose(command.clone(), remaining).await
             } else {
@@ -76,15 +72,17 @@ impl Inner {
     }
 
     pub(super) async fn read_index(&self, deadline: Instant) -> Result<u64, Error> {
+        #[cfg(feature = "mutants")]
+        if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::ReadWithoutLeadership)
+            && self.raft.is_leader()
+        {
+            return Ok(*self.applied.borrow());
+        }
         loop {
             let leader = self.wait_for_leader(deadline).await?;
             let peer = to_peer(&leader);
             let request = async {
-                if leader.id == self.local_id
-                    && let Some(reason) = self.transfer.reason()
-                {
-                    Err(reason)
-                } else if leader.id == self.local_id {
+                if leader.id == self.local_id {
                     leader::read_index(&self.raft).await
                 } else {
                     tokio::select! {
@@ -120,7 +118,7 @@ impl Inner {
         if deposed.await.is_err() {
             return std::future::pending().await;
         }
-        sleep(self.timeouts.election_max).await;
+        sleep(self.timeouts.heartbeat()).await;
     }
 
     /// Waits until a leader is known and returns it.

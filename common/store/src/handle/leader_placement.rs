@@ -14,10 +14,8 @@ use crate::cluster::status::StopReason;
 use crate::handle::forward::to_peer;
 use crate::handle::{Inner, Store};
 
-/// Interval between connectivity checks, in maximum election timeouts.
-const CHECK_INTERVAL_TIMEOUTS: u32 = 2;
-/// Silence after which a voter counts as unreachable, in maximum election timeouts.
-const UNREACHABLE_TIMEOUTS: u32 = 3;
+/// Silence after which a voter counts as unreachable, in election timeouts.
+const UNREACHABLE_TIMEOUTS: u32 = 2;
 
 /// Runs until the store stops.
 pub(super) async fn run(inner: Weak<Inner>) {
@@ -28,7 +26,7 @@ pub(super) async fn run(inner: Weak<Inner>) {
         if *store.inner.stop_reason.borrow() != StopReason::Running {
             return;
         }
-        let interval = store.inner.timeouts.election_max * CHECK_INTERVAL_TIMEOUTS;
+        let interval = store.inner.timeouts.election();
         if store.is_leader()
             && let Some(target) = store.find_better_connected_voter().await
             && let Err(error) = store.transfer_leader(target).await
@@ -52,7 +50,7 @@ impl Store {
         let silence = peers.unresponsive_for();
         let is_unreachable = |id: &u64| {
             let silence = silence.get(id);
-            silence.is_some_and(|silence| *silence >= timeouts.election_max * UNREACHABLE_TIMEOUTS)
+            silence.is_some_and(|silence| *silence >= timeouts.election() * UNREACHABLE_TIMEOUTS)
         };
         let members = self.inner.members.borrow().clone();
         let voters = members.nodes.iter().filter(|node| node.voter);
@@ -64,7 +62,7 @@ impl Store {
         }
         let reached: BTreeSet<u64> = reachable.keys().copied().collect();
         reachable.remove(local_id);
-        let timeout = timeouts.election_max;
+        let timeout = timeouts.election();
         let peer_reach: BTreeMap<u64, BTreeSet<u64>> = peers
             .broadcast(&reachable, &PeerRpc::ReachableVoters, timeout, |_| false)
             .await;
@@ -79,7 +77,7 @@ impl Store {
             .broadcast(
                 &unreachable,
                 &PeerRpc::Ping,
-                timeouts.election_min,
+                timeouts.heartbeat() * 2,
                 |recovered| !recovered.is_empty(),
             )
             .await;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
 use tokio::sync::MutexGuard;
 use tokio::time::timeout;
@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use crate::cluster::members::Member;
 use crate::error::Error;
 use crate::handle::Store;
-use crate::raft::types::Peer;
+use crate::raft::types::{Peer, Types};
 
-type MembershipError = RaftError<u64, ClientWriteError<u64, Peer>>;
+type MembershipError = RaftError<Types, ClientWriteError<Types>>;
 
 impl Store {
     /// Adds a learner and waits until it has caught up. A learner replicates the log but does not
@@ -104,11 +104,20 @@ impl Store {
     /// removed leader stays leader until its removal commits, but must not make further changes.
     pub(super) async fn lock_reconfig(&self) -> Result<MutexGuard<'_, ()>, Error> {
         let guard = self.inner.reconfig_lock.lock().await;
-        if self.can_reconfigure().await? {
-            Ok(guard)
-        } else {
-            Err(not_leader_error())
+        if !self.can_reconfigure().await? {
+            return Err(not_leader_error());
         }
+        // A new leader rejects changes until its first entry is committed.
+        let wait = self.inner.raft.wait(Some(self.inner.timeouts.election()));
+        let established = wait.metrics(
+            |metrics| {
+                let applied = metrics.last_applied.map(|id| id.leader_id);
+                applied >= Some(metrics.vote.leader_id)
+            },
+            "the leader's first entry is applied",
+        );
+        established.await.map_err(|_| not_leader_error())?;
+        Ok(guard)
     }
 
     async fn can_reconfigure(&self) -> Result<bool, Error> {
@@ -143,14 +152,18 @@ async fn await_change<T>(
     let reason = error.to_string();
     Err(match error {
         RaftError::Fatal(_) => Error::Stopped(reason),
-        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => {
+        RaftError::APIError(
+            ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_),
+        ) => {
             // This node was the leader when the change started, so other logs may contain it.
             Error::Unknown(format!("this node is no longer the leader: {reason}"))
         }
+        // The second step of a change fails in this way if the leader changed after the first.
+        RaftError::APIError(ClientWriteError::PreconditionFailed(_)) => Error::Unknown(reason),
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-            ChangeMembershipError::InProgress(_) => Error::Retry { reason },
-            ChangeMembershipError::EmptyMembership(_)
-            | ChangeMembershipError::LearnerNotFound(_) => Error::Rejected(reason),
+            ChangeMembershipError::InProgress(_)
+            | ChangeMembershipError::UncommittedLeaderLog(_) => Error::Retry { reason },
+            _ => Error::Rejected(reason),
         },
     })
 }

@@ -3,29 +3,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use futures::StreamExt as _;
-use futures::stream::BoxStream;
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use futures::stream::{self, BoxStream};
+use openraft::errors::Fatal;
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 use torii_proto::torii::peer::v1 as pb;
 use torii_proto::torii::peer::v1::raft_peer_server::{RaftPeer, RaftPeerServer};
 
-use crate::cluster::election::{ElectionState, PreVoteResponse};
-use crate::cluster::leader::{self, ProposeResult, ReadIndex};
+use crate::cluster::leader;
 use crate::cluster::peer::MAX_MESSAGE_BYTES;
 use crate::cluster::peer::rpc::PeerRpc;
+use crate::cluster::peer::wire::{self, WireError};
 use crate::cluster::rollback_check::{
     self, NodePosition, RollbackCheckRequest, RollbackCheckResponse,
 };
 use crate::cluster::status::StopReason;
-use crate::disk::codec;
+use crate::handle::forward::to_peer;
 use crate::handle::{Inner, Store};
-use crate::raft::types::{EncryptedCommand, LogId, Types};
+use crate::raft::runtime::seeded;
+use crate::raft::stored::Stored;
+use crate::raft::types::{AppendResult, EncryptedCommand, LogId, Types};
 use crate::supervisor;
 
 /// gRPC service that handles peer RPCs for one node while its store is open.
@@ -57,20 +59,21 @@ impl PeerService {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    fn store(&self) -> Result<Store, Status> {
-        let inner = self.store.upgrade().ok_or_else(stopped)?;
-        Ok(Store { inner })
-    }
-
-    /// Handles one RPC, after checking that `target` is this node.
-    pub(super) async fn handle(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, Status> {
+    /// Returns the store, after checking that `target` is this node.
+    fn store(&self, target: u64) -> Result<Store, Status> {
         if target != self.local_id {
             return Err(rejected(&format!(
                 "this is node {}, not node {target}: check the member addresses",
                 self.local_id
             )));
         }
-        self.store()?.handle_peer_rpc(call).await
+        let inner = self.store.upgrade().ok_or_else(stopped)?;
+        Ok(Store { inner })
+    }
+
+    /// Handles one RPC that is addressed to node `target`.
+    pub(super) async fn handle(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, Status> {
+        self.store(target)?.handle_peer_rpc(call).await
     }
 }
 
@@ -81,9 +84,11 @@ impl RaftPeer for PeerService {
         request: Request<pb::RaftRequest>,
     ) -> Result<Response<pb::RaftReply>, Status> {
         let pb::RaftRequest { payload, target } = request.into_inner();
-        // A node running another version may send an RPC that this one does not know.
-        let call = PeerRpc::from_bytes(&payload)
-            .ok_or_else(|| Status::unimplemented("unknown peer RPC"))?;
+        let call = PeerRpc::decode(&payload).map_err(|error| match error {
+            WireError::Protocol(_) => invalid_request(&error),
+            // A newer node may send an RPC that this one does not know.
+            WireError::Postcard(_) => Status::unimplemented("unknown peer RPC"),
+        })?;
         let result = self.handle(target, call).await?;
         Ok(Response::new(pb::RaftReply { result }))
     }
@@ -94,17 +99,26 @@ impl RaftPeer for PeerService {
         &self,
         request: Request<Streaming<pb::RaftRequest>>,
     ) -> Result<Response<Self::AppendStreamStream>, Status> {
-        let mut stop_rx = self.store()?.inner.stop_tx.subscribe();
-        let service = Arc::new(self.clone());
-        let responses = request.into_inner().then(move |request| {
-            let service = Arc::clone(&service);
-            async move {
-                let pb::RaftRequest { payload, target } = request?;
-                let append = PeerRpc::Append(payload.into());
-                let result = service.handle(target, append).await?;
-                Ok(pb::RaftReply { result })
-            }
+        let Store { inner } = self.store(self.local_id)?;
+        let mut stop_rx = inner.stop_tx.subscribe();
+        // The first request that fails ends the stream, after the responses to the earlier ones.
+        let failure = Arc::new(OnceLock::new());
+        let (service, failed) = (self.clone(), Arc::clone(&failure));
+        let stream_broken = Arc::clone(&inner.stream_broken);
+        let requests = request.into_inner().scan((), move |(), request| {
+            let request = request.inspect_err(|_| stream_broken.notify_one());
+            let request = request.and_then(|pb::RaftRequest { payload, target }| {
+                service.store(target)?.accept_append(&payload)
+            });
+            std::future::ready(request.map_err(|status| failed.set(status)).ok())
         });
+        let responses = seeded(async { inner.raft.stream_append(requests) }).await;
+        let responses = responses.map(|response| {
+            let result = encode_append_result(Some(response))?;
+            Ok(pb::RaftReply { result })
+        });
+        let failure = stream::once(async move { failure.get().cloned().map(Err) });
+        let responses = responses.chain(failure.filter_map(std::future::ready));
         // Otherwise the server could not shut down until the leader closes the stream.
         let stopped = async move {
             // A dropped store counts as stopped.
@@ -123,32 +137,35 @@ impl Store {
         let Inner {
             raft,
             keys,
-            transfer,
             batcher,
             ..
         } = &*self.inner;
         match call {
             PeerRpc::Append(payload) => {
-                self.check_can_follow()?;
-                let request: AppendEntriesRequest<Types> = decode(&payload)?;
-                if !request.entries.is_empty() {
-                    self.check_disk_space()?;
-                }
-                encode(&raft.append_entries(request).await)
+                let request = stream::iter([self.accept_append(&payload)?]);
+                let responses = seeded(async { raft.stream_append(request).boxed() });
+                encode_append_result(responses.await.next().await)
             }
             PeerRpc::Vote(payload) => {
-                let request: VoteRequest<u64> = decode(&payload)?;
+                let Stored::<VoteRequest<Types>>(request) = decode(&payload)?;
                 self.check_can_vote(request.last_log_id)?;
-                encode(&raft.vote(request).await)
+                encode(&Stored(raft.vote(request).await.map_err(|_| stopped())?))
             }
-            PeerRpc::PreVote(last) => encode(&self.pre_vote(decode(&last)?).await?),
+            PeerRpc::PreVote(payload) => {
+                let Stored::<VoteRequest<Types>>(request) = decode(&payload)?;
+                self.check_can_vote(request.last_log_id)?;
+                encode(&Stored(
+                    raft.pre_vote(request).await.map_err(|_| stopped())?,
+                ))
+            }
             PeerRpc::Ping => encode(&()),
-            PeerRpc::ReachableVoters => encode(&self.reachable_voters().await?),
-            PeerRpc::TimeoutNow => {
-                self.check_can_vote(self.inner.log_reader.vote_and_last_log_id().1)?;
-                let triggered = raft.trigger().elect().await;
-                triggered.map_err(|error| Status::unavailable(error.to_string()))?;
-                encode(&())
+            PeerRpc::ReachableVoters => encode(&self.reachable_voters().await),
+            PeerRpc::TransferLeader(payload) => {
+                let Stored::<TransferLeaderRequest<Types>>(request) = decode(&payload)?;
+                self.check_can_vote(request.last_log_id().copied())?;
+                let handled = raft.handle_transfer_leader(request).await;
+                let handled = handled.map_err(|_| stopped())?;
+                encode(&handled.map_err(|error| rejected(&error.to_string()))?)
             }
             PeerRpc::Snapshot { header, data } => {
                 self.check_can_follow()?;
@@ -167,15 +184,9 @@ impl Store {
                 command
                     .decrypt(keys)
                     .map_err(|error| rejected(&error.to_string()))?;
-                if let Some(reason) = transfer.reason() {
-                    return encode(&ProposeResult::NotLeader(reason));
-                }
                 encode(&batcher.propose(command, self.inner.request_timeout).await)
             }
-            PeerRpc::ReadIndex => match transfer.reason() {
-                Some(reason) => encode::<ReadIndex>(&Err(reason)),
-                None => encode(&leader::read_index(raft).await),
-            },
+            PeerRpc::ReadIndex => encode(&leader::read_index(raft).await),
             PeerRpc::AddKeys(text) => encode(&keys.import_and_persist(&text)),
             PeerRpc::ActivateKey(key_id) => encode(&keys.activate_and_persist(key_id)),
             PeerRpc::RotateKeys => encode(&Box::pin(self.rotate_keys_as_leader()).await),
@@ -188,6 +199,16 @@ impl Store {
                 encode(&self.inner.watch_hub.digest_up_to(decode(&revision)?))
             }
         }
+    }
+
+    /// Decodes an append and checks that this node may accept it.
+    fn accept_append(&self, payload: &[u8]) -> Result<AppendEntriesRequest<Types>, Status> {
+        let Stored::<AppendEntriesRequest<Types>>(request) = decode(payload)?;
+        self.check_can_follow()?;
+        if !request.entries.is_empty() {
+            self.check_disk_space()?;
+        }
+        Ok(request)
     }
 
     /// Checks that this node may accept entries and snapshots from a leader.
@@ -210,39 +231,20 @@ impl Store {
         ))
     }
 
-    /// Handles a pre-vote request from a node whose log ends at `last`.
-    async fn pre_vote(&self, last: Option<LogId>) -> Result<PreVoteResponse, Status> {
-        self.check_can_vote(last)?;
-        let election_state = self.election_state().await?;
-        Ok(PreVoteResponse {
-            granted: election_state.grants_pre_vote(
-                last,
-                self.inner.timeouts.election_max,
-                Instant::now(),
-            ),
-            vote: election_state.vote(),
-        })
-    }
-
     /// Returns the voters that this node can exchange messages with, including itself.
-    async fn reachable_voters(&self) -> Result<BTreeSet<u64>, Status> {
-        let Inner {
-            local_id,
-            peers,
-            timeouts,
-            ..
-        } = &*self.inner;
-        let mut others = self.election_state().await?.into_nodes();
-        others.remove(local_id);
-        let reachable: BTreeMap<u64, ()> = peers
-            .broadcast(&others, &PeerRpc::Ping, timeouts.election_max, |_| false)
-            .await;
-        Ok(reachable.into_keys().chain([*local_id]).collect())
-    }
-
-    async fn election_state(&self) -> Result<ElectionState, Status> {
-        let election_state = ElectionState::read(&self.inner.raft, &self.inner.log_reader).await;
-        election_state.ok_or_else(stopped)
+    async fn reachable_voters(&self) -> BTreeSet<u64> {
+        let inner = &*self.inner;
+        let nodes = inner.members.borrow().nodes.clone();
+        let others = nodes
+            .iter()
+            .filter(|node| node.voter && node.id != inner.local_id);
+        let others: BTreeMap<_, _> = others.map(|node| (node.id, to_peer(node))).collect();
+        let time_limit = inner.timeouts.heartbeat() * 2;
+        let pings = inner
+            .peers
+            .broadcast(&others, &PeerRpc::Ping, time_limit, |_| false);
+        let reachable: BTreeMap<u64, ()> = pings.await;
+        reachable.into_keys().chain([inner.local_id]).collect()
     }
 
     /// Checks that there is disk space for a leader's entries. A node with a full disk still
@@ -293,10 +295,20 @@ fn stopped() -> Status {
 }
 
 fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Status> {
-    codec::encode(value).map_err(|error| Status::internal(error.to_string()))
+    wire::encode(value).map_err(|error| Status::internal(error.to_string()))
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Status> {
-    codec::decode(bytes)
-        .map_err(|error| Status::failed_precondition(format!("invalid request: {error}")))
+    wire::decode(bytes).map_err(|error| invalid_request(&error))
+}
+
+fn invalid_request(error: &WireError) -> Status {
+    tracing::warn!(%error, "rejected a request from a peer");
+    rejected(&error.to_string())
+}
+
+fn encode_append_result(
+    response: Option<Result<AppendResult, Fatal<Types>>>,
+) -> Result<Vec<u8>, Status> {
+    encode(&Stored(response.and_then(Result::ok).ok_or_else(stopped)?))
 }

@@ -1,7 +1,8 @@
 //! Simulation hooks: run a store on a simulated host, inspect its internals and trigger Raft
 //! actions.
 
-use openraft::{EntryPayload, Membership, RaftMetrics, ServerState};
+use openraft::rt::WatchReceiver as _;
+use openraft::{EntryPayload, ServerState};
 
 use crate::cluster::peer::rpc::{PeerRpc, RpcError};
 use crate::cluster::peer::transport::PeerTransport;
@@ -9,7 +10,8 @@ use crate::config::StoreConfig;
 use crate::disk::codec;
 use crate::error::OpenError;
 use crate::handle::Store;
-use crate::raft::types::{Entry, LogId, Peer};
+use crate::raft::stored::Storable as _;
+use crate::raft::types::{Entry, LogId, Membership, Vote};
 use crate::sim::simulated::SimHost;
 use crate::state::digest::Digest;
 
@@ -111,7 +113,7 @@ impl Store {
         }
         let trigger = self.inner.raft.trigger();
         let result = match action {
-            RaftTrigger::Elect => trigger.elect().await,
+            RaftTrigger::Elect => trigger.elect(false).await,
             RaftTrigger::Snapshot => trigger.snapshot().await,
             RaftTrigger::Purge(index) => trigger.purge_log(index).await,
         };
@@ -122,9 +124,9 @@ impl Store {
 
     /// Returns the node's current state.
     pub fn probe(&self) -> NodeProbe {
-        let metrics: RaftMetrics<u64, Peer> = self.inner.raft.metrics().borrow().clone();
+        let metrics = self.inner.raft.metrics().borrow_watched().clone();
         let log = self.inner.log_reader.pointers();
-        let vote = log.vote.unwrap_or(metrics.vote);
+        let vote = log.vote.unwrap_or(Vote::new(0, 0));
         NodeProbe {
             node: self.inner.local_id,
             term: vote.leader_id.term,
@@ -164,7 +166,7 @@ fn position(id: &LogId) -> LogPosition {
     }
 }
 
-fn voters(membership: &Membership<u64, Peer>) -> Vec<Vec<u64>> {
+fn voters(membership: &Membership) -> Vec<Vec<u64>> {
     let sets = membership.get_joint_config().iter();
     sets.map(|voters| voters.iter().copied().collect())
         .collect()
@@ -181,7 +183,7 @@ pub(crate) fn summarize(entry: &Entry) -> EntrySummary {
             hasher.finalize()
         }
         EntryPayload::Membership(membership) => {
-            crc32fast::hash(&codec::encode(membership).unwrap_or_default())
+            crc32fast::hash(&codec::encode(&membership.to_form()).unwrap_or_default())
         }
     };
     EntrySummary {

@@ -1,59 +1,18 @@
 //! Leadership transfer to a chosen node (Raft dissertation §3.10).
-//!
-//! openraft 0.9 does not support this, and a follower rejects votes while its leader's lease is
-//! valid. So once the target has the whole log, the leader pauses: it sends no heartbeats, accepts
-//! no writes and confirms no reads. When the lease expires, the target campaigns before any other
-//! node's election timeout fires.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use openraft::Instant as _;
+use openraft::type_config::alias::InstantOf;
+use tokio::time::{Instant, timeout};
 
-use crate::cluster::peer::rpc::PeerRpc;
 use crate::error::Error;
 use crate::handle::Store;
-use crate::handle::forward::to_peer;
-use crate::raft::types::Raft;
-
-/// Whether this leader is paused for a transfer. Clones share state.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TransferInProgress(Arc<AtomicBool>);
-
-/// Resumes heartbeats and request handling when dropped.
-struct TransferGuard {
-    transfer: TransferInProgress,
-    raft: Raft,
-}
-
-impl TransferInProgress {
-    /// Returns the reason why this node must not act as the leader, if a transfer is in progress.
-    pub(crate) fn reason(&self) -> Option<String> {
-        let paused = self.0.load(Ordering::Acquire);
-        paused.then(|| "a leadership transfer is in progress".into())
-    }
-
-    fn begin(&self, raft: &Raft) -> TransferGuard {
-        self.0.store(true, Ordering::Release);
-        raft.runtime_config().heartbeat(false);
-        TransferGuard {
-            transfer: self.clone(),
-            raft: raft.clone(),
-        }
-    }
-}
-
-impl Drop for TransferGuard {
-    fn drop(&mut self) {
-        self.raft.runtime_config().heartbeat(true);
-        self.transfer.0.store(false, Ordering::Release);
-    }
-}
+use crate::raft::types::Types;
 
 impl Store {
-    /// Transfers leadership to the voter `target`. Writes and reads are delayed by about half a
-    /// second.
+    /// Transfers leadership to the voter `target`. Writes and reads are delayed by a few round
+    /// trips.
     ///
     /// # Errors
     /// - [`Error::Rejected`]: the target is not a voter.
@@ -61,38 +20,22 @@ impl Store {
     ///   not elected. In the last case, any node may be the leader.
     pub async fn transfer_leader(&self, target: u64) -> Result<(), Error> {
         let _guard = self.lock_reconfig().await?;
-        let (local_id, timeouts) = (self.inner.local_id, self.inner.timeouts);
+        let local_id = self.inner.local_id;
         if target == local_id {
             return Ok(());
         }
         let mut members = self.inner.members.clone();
-        let member = members.borrow().voter(target);
-        let member =
-            member.ok_or_else(|| Error::Rejected(format!("node {target} is not a voter")))?;
-        // Let the target catch up while writes continue, to keep the pause short.
-        self.wait_until_caught_up(target, self.inner.request_timeout)
-            .await?;
-        let paused = self.inner.transfer.begin(&self.inner.raft);
-        self.wait_until_caught_up(target, timeouts.election_max)
-            .await?;
-        // Followers time the lease from the last message they received. The other nodes campaign
-        // one election timeout later.
-        sleep(timeouts.election_max + timeouts.heartbeat / 4).await;
-        let elected = async {
-            let new_leader = members
-                .wait_for(|membership| membership.leader.is_some_and(|leader| leader != local_id));
-            new_leader
-                .await
-                .is_ok_and(|membership| membership.leader == Some(target))
-        };
-        let member = to_peer(&member);
-        let request = self.inner.peers.call(target, &member, PeerRpc::TimeoutNow);
-        let time_limit = timeouts.election_max * 4;
-        // Only the election result matters, because the response may be lost.
-        let (_, elected) = tokio::join!(timeout(time_limit, request), timeout(time_limit, elected));
-        drop(paused);
-        let elected = elected.unwrap_or(false);
-        if elected {
+        if members.borrow().voter(target).is_none() {
+            return Err(Error::Rejected(format!("node {target} is not a voter")));
+        }
+        // A transfer cannot be canceled, so the target must be known to be up before it starts.
+        self.wait_until_caught_up(target).await?;
+        let started = self.inner.raft.trigger().transfer_leader(target).await;
+        started.map_err(|fatal| Error::Stopped(fatal.to_string()))?;
+        let new_leader =
+            members.wait_for(|members| members.leader.is_some_and(|id| id != local_id));
+        let new_leader = timeout(self.inner.timeouts.election() * 2, new_leader).await;
+        if matches!(new_leader, Ok(Ok(members)) if members.leader == Some(target)) {
             return Ok(());
         }
         Err(Error::Retry {
@@ -109,19 +52,29 @@ impl Store {
         *self.inner.applied.borrow()
     }
 
-    /// Waits until `target` has replicated this leader's whole log.
-    async fn wait_until_caught_up(&self, target: u64, time_limit: Duration) -> Result<(), Error> {
-        let mut metrics = self.inner.raft.data_metrics();
-        let caught_up = metrics.wait_for(|metrics| {
-            let replicated = metrics.replication.as_ref();
-            let matched = replicated.and_then(|nodes| nodes.get(&target).copied().flatten());
-            matched.is_some() && matched.map(|id| id.index) >= metrics.last_log.map(|id| id.index)
-        });
-        match timeout_at(Instant::now() + time_limit, caught_up).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(Error::Retry {
-                reason: "the transfer target has not caught up".into(),
-            }),
-        }
+    /// Waits until `target` has replicated this leader's current log and has responded since.
+    async fn wait_until_caught_up(&self, target: u64) -> Result<(), Error> {
+        let (raft, start) = (&self.inner.raft, InstantOf::<Types>::now());
+        let last = self.inner.log_reader.vote_and_last_log_id().1;
+        let wait = raft.wait(Some(self.inner.request_timeout));
+        let caught_up = wait.metrics(
+            |metrics| {
+                let matched = metrics
+                    .replication
+                    .as_ref()
+                    .and_then(|nodes| *nodes.get(&target)?);
+                let acked = metrics
+                    .heartbeat
+                    .as_ref()
+                    .and_then(|nodes| *nodes.get(&target)?);
+                matched >= last && acked.is_some_and(|sent| *sent >= start)
+            },
+            "the transfer target catches up",
+        );
+        // A failure means that Raft has stopped, which also ends the wait.
+        let _ = raft.trigger().heartbeat().await;
+        caught_up.await.map(drop).map_err(|_| Error::Retry {
+            reason: "the transfer target has not caught up".into(),
+        })
     }
 }

@@ -90,11 +90,11 @@ pub(crate) async fn run(raft: Raft, mut due: watch::Receiver<CompactionDue>) {
             return;
         }
         if let Some(purge) = requested.purge.filter(|_| requested.purge != handled.purge) {
-            let mut metrics = raft.metrics();
-            let snapshot_taken = metrics.wait_for(|metrics| {
-                let snapshot = metrics.snapshot.map(|last| last.index);
-                snapshot >= Some(purge.snapshot_index)
-            });
+            let wait = raft.wait(None);
+            let snapshot_taken = wait.metrics(
+                |metrics| metrics.snapshot.map(|last| last.index) >= Some(purge.snapshot_index),
+                "the snapshot is taken",
+            );
             if snapshot_taken.await.is_err() || raft.trigger().purge_log(purge.to).await.is_err() {
                 return;
             }

@@ -1,6 +1,5 @@
 //! openraft log storage on a [`Disk`]. The newest entries are also cached in memory, and the disk
 //! thread performs all writes.
-#![expect(clippy::result_large_err, reason = "openraft's error types")]
 
 mod pointers;
 mod tail;
@@ -10,36 +9,37 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, Weak};
 
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
 use crate::disk::codec;
 use crate::disk::writer::DiskWriter;
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
-use crate::env::run_blocking;
-use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::tail::{Tail, lock};
-use crate::raft::snapshot::SnapshotStore;
-use crate::raft::types::{Entry, LogId, StorageError, Types, Vote, storage_error};
+use crate::raft::stored::{Storable, Stored};
+use crate::raft::types::{Entry, LogId, Types, Vote};
 use crate::sim::failpoint;
+
+pub(crate) use crate::raft::log::tail::{CACHE_BYTES, SINGLE_NODE_CACHE_BYTES};
 
 /// Approximate maximum size of the entries in one `AppendEntries` RPC. A single larger entry is
 /// sent alone.
 const MAX_APPEND_BYTES: usize = 1 << 20;
+/// Bytes of entries in memory at which an append waits for the disk. Followers can commit without
+/// the leader's disk, so nothing else limits how far it falls behind.
+const MAX_UNSYNCED_BYTES: usize = 64 << 20;
 /// Number of entries purged per write, so that a long purge does not delay appends.
 const PURGE_BATCH_ENTRIES: u64 = 128;
 
 /// The Raft log of one node. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
+    #[cfg(feature = "mutants")]
     local_id: u64,
     writer: DiskWriter,
     disk: Arc<dyn Disk>,
-    snapshots: Arc<SnapshotStore>,
     tail: Arc<Mutex<Tail>>,
-    /// See `StoreEnv::is_simulated`.
-    simulated: bool,
 }
 
 /// Read-only handle on a log. Does not keep the disk open.
@@ -59,8 +59,7 @@ impl LogStore {
         disk: Arc<dyn Disk>,
         scan: &LogScan,
         writer: DiskWriter,
-        snapshots: Arc<SnapshotStore>,
-        simulated: bool,
+        max_cached_bytes: usize,
     ) -> io::Result<Self> {
         let purged = last_purged(scan)?;
         let next = purged.map_or(0, |id| id.index + 1);
@@ -90,28 +89,29 @@ impl LogStore {
         }
         let tail = Tail {
             vote: decode_slot(scan.vote.as_ref(), "vote")?
-                .map(|vote| uncommit_own_vote(vote, local_id)),
-            committed: decode_slot(scan.committed.as_ref(), "committed")?,
+                .map(|Stored(vote)| uncommit_own_vote(vote, local_id)),
+            committed: decode_slot(scan.committed.as_ref(), "committed")?.map(|Stored(id)| id),
             purged,
             last,
             first: next,
-            flush_progress: FlushProgress::new(end),
+            max_cached_bytes,
+            durable: end,
             synced,
             ..Tail::default()
         };
         Ok(Self {
+            #[cfg(feature = "mutants")]
             local_id,
             writer,
             disk,
-            snapshots,
             tail: Arc::new(Mutex::new(tail)),
-            simulated,
         })
     }
 
-    /// Returns the log's flush progress.
-    pub(crate) fn flush_progress(&self) -> FlushProgress {
-        lock(&self.tail).flush_progress.clone()
+    /// Returns whether the log has never had an entry or a vote.
+    pub(crate) fn is_new(&self) -> bool {
+        let tail = lock(&self.tail);
+        tail.last.is_none() && tail.vote.is_none()
     }
 
     /// Returns a reader that does not keep the disk open.
@@ -147,13 +147,7 @@ impl Drop for LogStore {
 }
 
 impl LogReader {
-    fn read(&self, start: u64, end: u64, max_bytes: usize) -> Result<Vec<Entry>, StorageError> {
-        if lock(&self.tail).flush_progress.has_failed() {
-            // A leader that acked early learns of the failure here, when it rereads unconfirmed
-            // entries to resend them.
-            let error = "the disk failed";
-            return Err(storage_error(ErrorSubject::Logs, ErrorVerb::Read, &error));
-        }
+    fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
         for index in start..end {
@@ -177,16 +171,11 @@ impl LogReader {
         Ok(entries)
     }
 
-    fn read_disk(&self, index: u64) -> Result<Entry, StorageError> {
-        let failed = |error: &dyn std::fmt::Display| {
-            storage_error(ErrorSubject::LogIndex(index), ErrorVerb::Read, error)
-        };
-        let disk = self
-            .disk
-            .upgrade()
-            .ok_or_else(|| failed(&"the store has stopped"))?;
-        let entry = read_entry(&*disk, index).map_err(|error| failed(&error))?;
-        entry.ok_or_else(|| failed(&"the entry is missing"))
+    fn read_disk(&self, index: u64) -> io::Result<Entry> {
+        let disk = self.disk.upgrade();
+        let disk = disk.ok_or_else(|| io::Error::other("the store has stopped"))?;
+        let entry = read_entry(&*disk, index)?;
+        entry.ok_or_else(|| io::Error::other(format!("entry {index} is missing")))
     }
 }
 
@@ -194,7 +183,7 @@ impl RaftLogReader<Types> for LogReader {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
+    ) -> io::Result<Vec<Entry>> {
         let indexes = lock(&self.tail).indexes();
         let start = match range.start_bound() {
             Bound::Included(&start) => start,
@@ -209,36 +198,19 @@ impl RaftLogReader<Types> for LogReader {
         self.read(start.max(indexes.start), end.min(indexes.end), usize::MAX)
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, StorageError> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         self.read(start, end, MAX_APPEND_BYTES)
     }
-}
 
-impl RaftLogReader<Types> for LogStore {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
-        self.log_reader().try_get_log_entries(range).await
-    }
-
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, StorageError> {
-        self.log_reader().limited_get_log_entries(start, end).await
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(lock(&self.tail).vote)
     }
 }
 
 impl RaftLogStorage<Types> for LogStore {
     type LogReader = LogReader;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let tail = lock(&self.tail);
         Ok(LogState {
             last_purged_log_id: tail.purged,
@@ -250,150 +222,99 @@ impl RaftLogStorage<Types> for LogStore {
         self.log_reader()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        let failed = |error: &dyn std::fmt::Display| {
-            storage_error(ErrorSubject::Vote, ErrorVerb::Write, error)
-        };
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         #[cfg(feature = "mutants")]
         if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::VoteNotPersisted) {
             lock(&self.tail).vote = Some(*vote);
             return Ok(());
         }
-        let value = codec::encode(vote).map_err(|error| failed(&error))?;
+        let value = codec::encode(&Stored(*vote))?;
         let slot = Slot::Vote;
-        self.write(vec![DiskWrite::Set { slot, value }])
-            .await
-            .map_err(|error| failed(&error))?;
+        self.write(vec![DiskWrite::Set { slot, value }]).await?;
         lock(&self.tail).vote = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(lock(&self.tail).vote)
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut tail = lock(&self.tail);
         tail.committed = committed;
         tail.committed_dirty = true;
         Ok(())
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         Ok(lock(&self.tail).committed)
     }
 
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<Types>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
-        let mut changes = Vec::with_capacity(entries.len() + 1);
-        let (next, early) = {
+        let mut changes = Vec::new();
+        #[cfg(feature = "mutants")]
+        let mut callback = callback;
+        let (next, is_backlogged) = {
             let mut tail = lock(&self.tail);
-            for entry in &entries {
-                if let EntryPayload::Membership(membership) = &entry.payload {
-                    tail.flush_progress
-                        .set_voters(membership.get_joint_config());
-                }
-            }
-            let early = tail.can_ack_early(self.local_id, &entries);
             for entry in entries {
-                let index = entry.log_id.index;
-                let record = codec::encode(&entry).map_err(|error| {
-                    storage_error(ErrorSubject::Log(entry.log_id), ErrorVerb::Write, &error)
-                })?;
-                if let EntryPayload::Normal(payload) = &entry.payload {
-                    payload.mark_logged();
-                }
-                tail.push(entry);
                 changes.push(DiskWrite::Append {
-                    index,
-                    record: record.into(),
+                    index: entry.log_id.index,
+                    record: codec::encode(&entry.to_form())?.into(),
                 });
+                tail.push(entry);
             }
             changes.extend(tail.committed_change());
             changes.extend(tail.synced_change());
-            let next = tail.indexes().end;
-            if early {
-                tail.flush_progress.record_early_ack(next);
+            #[cfg(feature = "mutants")]
+            if crate::sim::mutants::is_active(
+                crate::sim::mutants::Mutant::LeaderDoesNotWaitForItself,
+            ) && tail
+                .vote
+                .is_some_and(|vote| vote.leader_id.node_id == self.local_id)
+            {
+                std::mem::replace(&mut callback, IOFlushed::noop()).io_completed(Ok(()));
             }
-            (next, early)
-        };
-        let (early_callback, durable_callback) = if early {
-            (Some(callback), None)
-        } else {
-            (None, Some(callback))
+            (tail.indexes().end, tail.cached_bytes > MAX_UNSYNCED_BYTES)
         };
         let tail = Arc::clone(&self.tail);
         self.writer.write(
             changes,
             Box::new(move |result| {
-                let mut tail = lock(&tail);
-                match result {
-                    Ok(()) => tail.mark_durable(next),
-                    Err(_) => tail.flush_progress.fail(),
+                if result.is_ok() {
+                    lock(&tail).mark_durable(next);
                 }
-                drop(tail);
-                if let Some(callback) = durable_callback {
-                    callback.log_io_completed(result);
-                }
+                callback.io_completed(result);
             }),
         );
-        if let Some(callback) = early_callback {
-            callback.log_io_completed(Ok(()));
+        if is_backlogged {
+            self.write(Vec::new()).await?;
         }
         Ok(())
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let failed = |error: &dyn std::fmt::Display| {
-            storage_error(ErrorSubject::Log(log_id), ErrorVerb::Delete, error)
-        };
-        let previous_entry = match log_id.index.checked_sub(1) {
-            Some(index) => self
-                .log_reader()
-                .try_get_log_entries(index..=index)
-                .await?
-                .pop(),
-            None => None,
-        };
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let from = last.map_or(0, |last| last.index + 1);
         let synced = {
             let mut tail = lock(&self.tail);
-            // The previous voters are not looked up, so early acks stay disabled until the next
-            // start.
-            let truncates_membership = tail
-                .cached
-                .range(log_id.index..)
-                .any(|(_, entry)| matches!(entry.payload, EntryPayload::Membership(_)));
-            for index in log_id.index..tail.indexes().end {
+            for index in from..tail.indexes().end {
                 tail.evict(index);
             }
-            tail.last = previous_entry.map(|entry| entry.log_id).or(tail.purged);
-            tail.flush_progress
-                .reset(tail.flush_progress.next_index().min(log_id.index));
-            if truncates_membership {
-                tail.flush_progress.set_voters(&[]);
-            }
+            tail.last = tail.last.min(last).max(tail.purged);
+            tail.durable = tail.durable.min(from);
             tail.synced_change()
         };
-        let from = log_id.index;
         let mut changes = vec![DiskWrite::Truncate { from }];
         changes.extend(synced);
-        self.write(changes).await.map_err(|error| failed(&error))
+        self.write(changes).await?;
+        // Appends that were still in flight have marked truncated entries as durable.
+        let mut tail = lock(&self.tail);
+        tail.durable = tail.durable.min(from);
+        Ok(())
     }
 
-    async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let failed = |error: &dyn std::fmt::Display| {
-            storage_error(ErrorSubject::Log(log_id), ErrorVerb::Delete, error)
-        };
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let slot = Slot::Purged;
-        let value = codec::encode(&log_id).map_err(|error| failed(&error))?;
+        let value = codec::encode(&Stored(log_id))?;
         let (indexes, purges_all) = {
             let mut tail = lock(&self.tail);
             let indexes = tail.indexes();
@@ -405,16 +326,11 @@ impl RaftLogStorage<Types> for LogStore {
             if purges_all {
                 tail.last = Some(log_id);
                 tail.first = log_id.index + 1;
-                tail.flush_progress.reset(log_id.index + 1);
+                tail.durable = log_id.index + 1;
             }
             (indexes, purges_all)
         };
         if purges_all {
-            let snapshots = Arc::clone(&self.snapshots);
-            run_blocking(self.simulated, move || snapshots.persist_received(log_id))
-                .await
-                .map_err(|error| failed(&error))?
-                .map_err(|error| failed(&error))?;
             // The next entry will not follow the entries on disk, so purge them atomically to avoid
             // a gap.
             let to = log_id.index;
@@ -423,8 +339,7 @@ impl RaftLogStorage<Types> for LogStore {
                     DiskWrite::Set { slot, value },
                     DiskWrite::Purge { to },
                 ])
-                .await
-                .map_err(|error| failed(&error));
+                .await;
         }
         self.writer
             .write_detached(vec![DiskWrite::Set { slot, value }]);
@@ -443,7 +358,7 @@ impl RaftLogStorage<Types> for LogStore {
 /// # Errors
 /// Returns `InvalidData` if the value cannot be decoded.
 pub(crate) fn last_purged(scan: &LogScan) -> io::Result<Option<LogId>> {
-    decode_slot(scan.purged.as_ref(), "purged")
+    Ok(decode_slot(scan.purged.as_ref(), "purged")?.map(|Stored(id)| id))
 }
 
 /// Clears the committed flag of a vote for this node at startup.
@@ -473,7 +388,7 @@ fn read_entry(disk: &dyn Disk, index: u64) -> io::Result<Option<Entry>> {
     let Some(record) = disk.read(index)? else {
         return Ok(None);
     };
-    let entry: Entry = codec::decode(&record)?;
+    let Stored::<Entry>(entry) = codec::decode(&record)?;
     if entry.log_id.index == index {
         Ok(Some(entry))
     } else {

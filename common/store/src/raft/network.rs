@@ -1,45 +1,38 @@
 //! openraft network layer on top of the peer service.
-#![expect(clippy::result_large_err, reason = "openraft's error types")]
 
+mod pipeline;
 mod snapshot_sender;
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use futures::{Stream, StreamExt as _};
 use openraft::OptionalSend;
-use openraft::error::{
-    InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed,
-    Unreachable,
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{RPCError, ReplicationClosed, Unreachable};
+use openraft::network::{
+    Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
+    RaftNetworkFactory,
 };
-use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
+    AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::task::JoinSet;
+use tokio::sync::watch;
+use tokio::time::timeout;
 
-use crate::cluster::peer::append_stream::AppendStream;
 use crate::cluster::peer::client::{Peers, decode};
-use crate::cluster::peer::rpc::{PeerRpc, RpcError};
+use crate::cluster::peer::rpc::PeerRpc;
+use crate::cluster::peer::wire;
 use crate::cluster::rollback_check::{AckedState, PeerAcks, RollbackCheckRequest};
-use crate::disk::codec;
+use crate::config::RaftTimeouts;
 use crate::metrics;
-use crate::raft::flush_progress::FlushProgress;
-use crate::raft::log::entry_size;
 use crate::raft::network::snapshot_sender::SendOutcome;
-use crate::raft::types::{LogId, Peer, Snapshot, Types, Vote, any_error};
+use crate::raft::snapshot::SnapshotFile;
+use crate::raft::stored::{Storable, Stored};
+use crate::raft::types::{AppendResult, LogId, Peer, Snapshot, Types, Vote, any_error};
 
-/// Appends larger than this run in the background.
-///
-/// openraft times out an append after one heartbeat interval and resends it. The retry picks up the
-/// response of the background append. Otherwise a large command could never be replicated.
-const LARGE_APPEND_BYTES: usize = 128 << 10;
-/// Delay before retrying an unreachable peer.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
-
-type AppendResult = Result<AppendEntriesResponse<u64>, RPCError<u64, Peer, RaftError<u64>>>;
+type RpcResult<T> = Result<T, RPCError<Types>>;
 
 /// Creates one [`PeerNetwork`] for each openraft task that communicates with a peer.
 #[derive(Clone, Debug)]
@@ -49,11 +42,9 @@ pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     /// Votes and log ids that peers have acknowledged to this node.
     pub(crate) peer_acks: Arc<PeerAcks>,
-    /// Flush progress of the local log.
-    pub(crate) flush_progress: FlushProgress,
-    /// A leader whose disk stalls for longer stops sending heartbeats, so that another node is
-    /// elected.
-    pub(crate) max_stall: Duration,
+    pub(crate) timeouts: RaftTimeouts,
+    /// See [`set_lost_leader`](crate::cluster::status::set_lost_leader).
+    pub(crate) lost_leader: watch::Receiver<Option<Vote>>,
     /// Highest index that each peer has ever acknowledged. Used only by a mutant.
     #[cfg(feature = "mutants")]
     pub(crate) acknowledged: Arc<std::sync::Mutex<std::collections::BTreeMap<u64, u64>>>,
@@ -64,19 +55,17 @@ impl RaftNetworkFactory<Types> for Network {
 
     async fn new_client(&mut self, target: u64, node: &Peer) -> PeerNetwork {
         PeerNetwork {
-            link: Link {
-                peers: Arc::clone(&self.peers),
-                target,
-                peer: node.clone(),
-            },
-            stream: None,
-            local_id: self.local_id,
-            peer_acks: Arc::clone(&self.peer_acks),
-            background: None,
-            flush_progress: self.flush_progress.clone(),
-            max_stall: self.max_stall,
-            #[cfg(feature = "mutants")]
-            acknowledged: Arc::clone(&self.acknowledged),
+            network: self.clone(),
+            target,
+            peer: node.clone(),
+            is_heartbeat: false,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Peer) -> PeerNetwork {
+        PeerNetwork {
+            is_heartbeat: true,
+            ..self.new_client(target, node).await
         }
     }
 }
@@ -84,52 +73,42 @@ impl RaftNetworkFactory<Types> for Network {
 /// Connection from one openraft task to one peer.
 #[derive(Debug)]
 pub(crate) struct PeerNetwork {
-    link: Link,
-    /// Stream for all appends except large ones.
-    stream: Option<AppendStream>,
-    local_id: u64,
-    peer_acks: Arc<PeerAcks>,
-    background: Option<BackgroundAppend>,
-    flush_progress: FlushProgress,
-    max_stall: Duration,
-    #[cfg(feature = "mutants")]
-    acknowledged: Arc<std::sync::Mutex<std::collections::BTreeMap<u64, u64>>>,
-}
-
-/// A large append in flight.
-#[derive(Debug)]
-struct BackgroundAppend {
-    vote: Vote,
-    prev_log_id: Option<LogId>,
-    last: LogId,
-    /// Holds a single task, which is aborted on drop.
-    task: JoinSet<AppendResult>,
-}
-
-#[derive(Clone, Debug)]
-struct Link {
-    peers: Arc<Peers>,
+    network: Network,
     target: u64,
     peer: Peer,
+    /// Whether appends are sent as single calls instead of on a stream.
+    is_heartbeat: bool,
+}
+
+/// What is needed to interpret the response to an append.
+#[derive(Clone, Copy, Debug)]
+struct SentAppend {
+    vote: Vote,
+    /// The entry that a mutant treats as acknowledged.
+    #[cfg(feature = "mutants")]
+    stale_ack: Option<LogId>,
 }
 
 impl PeerNetwork {
-    #[cfg(feature = "mutants")]
-    fn stale_ack(&self, last: Option<LogId>) -> Option<AppendEntriesResponse<u64>> {
-        let bug = crate::sim::mutants::is_active(crate::sim::mutants::Mutant::StaleAcknowledgement);
-        let acknowledged = self.acknowledged.lock().ok()?;
-        let highest = acknowledged.get(&self.link.target)?;
-        (bug && last?.index <= *highest).then_some(AppendEntriesResponse::Success)
+    /// Encodes an append.
+    fn prepare(mut request: AppendEntriesRequest<Types>) -> RpcResult<(SentAppend, Vec<u8>)> {
+        // openraft reads the commit index after it checks that it still leads, so the index could
+        // belong to a later term, in which the follower's entries need not be valid.
+        let vote = request.vote;
+        let is_own = |commit: &LogId| commit.leader_id <= vote.leader_id;
+        request.leader_commit = request.leader_commit.filter(is_own);
+        let sent = SentAppend {
+            vote,
+            #[cfg(feature = "mutants")]
+            stale_ack: None,
+        };
+        Ok((sent, encode(&request)?))
     }
 
-    #[cfg(feature = "mutants")]
-    fn record_ack(&self, last: Option<LogId>, response: &AppendEntriesResponse<u64>) {
-        if let (AppendEntriesResponse::Success, Some(last), Ok(mut acknowledged)) =
-            (response, last, self.acknowledged.lock())
-        {
-            let highest = acknowledged.entry(self.link.target).or_default();
-            *highest = last.index.max(*highest);
-        }
+    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> RpcResult<AppendResult> {
+        let (sent, request) = Self::prepare(request)?;
+        let Stored(response) = self.call(PeerRpc::Append(request.into())).await?;
+        self.check_and_record_ack(sent, response).await
     }
 
     /// Records what the peer acknowledged in `response`. Rejects a response that contradicts an
@@ -137,150 +116,116 @@ impl PeerNetwork {
     /// shrinks.
     async fn check_and_record_ack(
         &self,
-        vote: Vote,
-        prev_log_id: Option<LogId>,
-        last: Option<LogId>,
-        response: &AppendEntriesResponse<u64>,
-    ) -> Result<(), RPCError<u64, Peer, RaftError<u64>>> {
-        let target = self.link.target;
-        match response {
-            AppendEntriesResponse::Success => self.peer_acks.record(target, vote, last),
-            AppendEntriesResponse::PartialSuccess(last) => {
-                self.peer_acks.record(target, vote, *last);
+        sent: SentAppend,
+        response: AppendResult,
+    ) -> RpcResult<AppendResult> {
+        #[cfg(feature = "mutants")]
+        if let (Ok(last), Ok(mut acknowledged)) = (&response, self.network.acknowledged.lock()) {
+            let highest = acknowledged.entry(self.target).or_default();
+            *highest = last.map_or(0, |last| last.index).max(*highest);
+            if sent.stale_ack.is_some() {
+                return Ok(Ok(sent.stale_ack));
             }
-            AppendEntriesResponse::Conflict => {
-                if let Some(acked) = self.peer_acks.contradicted(target, vote, prev_log_id) {
+        }
+        let acks = &self.network.peer_acks;
+        match response {
+            Ok(last) => acks.record(self.target, sent.vote, last),
+            Err(StreamAppendError::Conflict(missing)) => {
+                if let Some(acked) = acks.contradicted(self.target, sent.vote, Some(missing)) {
                     return Err(self.report_log_reversion(acked).await);
                 }
             }
-            AppendEntriesResponse::HigherVote(_) => {}
+            Err(StreamAppendError::HigherVote(_)) => {}
         }
-        Ok(())
+        Ok(response)
+    }
+
+    /// Mutant: withholds entries whose indexes the peer has acknowledged in any term, and returns
+    /// the last of them.
+    #[cfg(feature = "mutants")]
+    fn withhold_acknowledged(&self, request: &mut AppendEntriesRequest<Types>) -> Option<LogId> {
+        let bug = crate::sim::mutants::is_active(crate::sim::mutants::Mutant::StaleAcknowledgement);
+        let last = request.entries.last()?.log_id;
+        let highest = *self.network.acknowledged.lock().ok()?.get(&self.target)?;
+        (bug && last.index <= highest).then(|| {
+            (request.prev_log_id, request.leader_commit) = (None, None);
+            request.entries.clear();
+            last
+        })
     }
 
     /// Notifies a peer that it has lost acknowledged entries, which makes it stop.
-    async fn report_log_reversion(&self, acked: AckedState) -> RPCError<u64, Peer, RaftError<u64>> {
-        let Link {
-            peers,
-            target,
-            peer,
-        } = &self.link;
+    async fn report_log_reversion(&self, acked: AckedState) -> RPCError<Types> {
+        let (network, peer) = (&self.network, &self.peer);
         metrics::record_log_reversion();
         let last = acked.last.map(|last| last.index);
         tracing::error!(peer = %peer.name, ?last, "peer has lost entries that it acknowledged; ignoring its response");
         let request = RollbackCheckRequest {
-            from: self.local_id,
+            from: network.local_id,
             acked: Some(acked),
         };
         // If this fails, the peer's next response triggers another attempt.
-        let _ = peers.rollback_check(*target, peer, &request).await;
-        let error = format!("{} has lost entries that it acknowledged", peer.name);
-        RPCError::Unreachable(Unreachable::new(&any_error(&error)))
+        let notified = network.peers.rollback_check(self.target, peer, &request);
+        let _ = timeout(network.timeouts.election(), notified).await;
+        unreachable(&format!(
+            "{} has lost entries that it acknowledged",
+            peer.name
+        ))
     }
 
-    /// Waits for the background append that a retried request refers to. It may cover fewer entries
-    /// than the retry does.
-    async fn join_background(&mut self, last: LogId) -> AppendResult {
-        let Some(background) = &mut self.background else {
-            return Err(network_error(&"no append is in flight"));
-        };
-        let response = background.task.join_next().await;
-        let sent = background.last;
-        self.background = None;
-        match response {
-            Some(Ok(Ok(AppendEntriesResponse::Success))) if sent != last => {
-                Ok(AppendEntriesResponse::PartialSuccess(Some(sent)))
-            }
-            Some(Ok(response)) => response,
-            Some(Err(error)) => Err(network_error(&error)),
-            None => Err(network_error(&"the append was canceled")),
-        }
-    }
-
-    async fn append(&mut self, rpc: &AppendEntriesRequest<Types>) -> AppendResult {
-        let (rpc, link) = (encode(rpc)?, &self.link);
-        let response = link
-            .peers
-            .append(&mut self.stream, link.target, &link.peer, rpc);
-        link.decode_reply(response.await)
-    }
-
-    async fn send(&mut self, rpc: AppendEntriesRequest<Types>) -> AppendResult {
-        let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
-            return self.append(&rpc).await;
-        };
-        let is_retry = |background: &BackgroundAppend| {
-            background.vote == rpc.vote
-                && background.prev_log_id == rpc.prev_log_id
-                && background.last.index <= last.index
-        };
-        if self.background.as_ref().is_some_and(is_retry) {
-            return self.join_background(last).await;
-        }
-        self.background = None;
-        if rpc.entries.iter().map(entry_size).sum::<usize>() <= LARGE_APPEND_BYTES {
-            return self.append(&rpc).await;
-        }
-        let (vote, prev_log_id, link) = (rpc.vote, rpc.prev_log_id, self.link.clone());
-        let mut task = JoinSet::new();
-        task.spawn(async move { link.append(rpc).await });
-        self.background = Some(BackgroundAppend {
-            vote,
-            prev_log_id,
-            last,
-            task,
-        });
-        self.join_background(last).await
+    async fn call<T: DeserializeOwned>(&self, call: PeerRpc) -> RpcResult<T> {
+        let reply = self.network.peers.call(self.target, &self.peer, call).await;
+        let response = reply.and_then(|reply| decode(&self.peer, &reply));
+        response.map_err(|error| unreachable(&error))
     }
 }
 
-impl RaftNetwork<Types> for PeerNetwork {
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<Types>,
+impl NetStreamAppend<Types> for PeerNetwork {
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
         _option: RPCOption,
-    ) -> AppendResult {
-        if self.flush_progress.is_stalled(self.max_stall) {
-            let error = any_error(&"the local disk is stalled");
-            return Err(RPCError::Unreachable(Unreachable::new(&error)));
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let this = &*self;
+        let responses = if this.is_heartbeat {
+            input.then(|request| this.heartbeat(request)).boxed()
+        } else {
+            pipeline::replicate(this, input.boxed())
+        };
+        Box::pin(std::future::ready(Ok(responses)))
+    }
+}
+
+impl NetVote<Types> for PeerNetwork {
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _option: RPCOption,
+    ) -> RpcResult<VoteResponse<Types>> {
+        let call = PeerRpc::Vote(encode(&request)?.into());
+        let Stored::<VoteResponse<Types>>(response) = self.call(call).await?;
+        if response.vote_granted {
+            let acks = &self.network.peer_acks;
+            acks.record(self.target, request.vote, None);
         }
-        let last = rpc.entries.last().map(|entry| entry.log_id);
-        let last = last.or(rpc.prev_log_id);
-        let (vote, prev_log_id) = (rpc.vote, rpc.prev_log_id);
-        #[cfg(feature = "mutants")]
-        if let Some(response) = self.stale_ack(last) {
-            return Ok(response);
-        }
-        let response = self.send(rpc).await?;
-        self.check_and_record_ack(vote, prev_log_id, last, &response)
-            .await?;
-        #[cfg(feature = "mutants")]
-        self.record_ack(last, &response);
-        #[cfg(feature = "mutants")]
-        if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::LeaderDoesNotWaitForItself) {
-            return Ok(response);
-        }
-        // On this response openraft may count both this node and the peer, so the entries must be
-        // on both disks.
-        match last {
-            Some(last) if !self.flush_progress.wait_until_durable(last.index).await => {
-                Err(network_error(&"the local disk failed"))
-            }
-            _ => Ok(response),
-        }
+        Ok(response)
     }
 
-    /// Never called, because only the default [`RaftNetwork::full_snapshot`] uses it.
-    async fn install_snapshot(
+    async fn pre_vote(
         &mut self,
-        _rpc: InstallSnapshotRequest<Types>,
+        request: VoteRequest<Types>,
         _option: RPCOption,
-    ) -> Result<
-        InstallSnapshotResponse<u64>,
-        RPCError<u64, Peer, RaftError<u64, InstallSnapshotError>>,
-    > {
-        Err(network_error(&"snapshots must be sent with full_snapshot"))
+    ) -> RpcResult<VoteResponse<Types>> {
+        let call = PeerRpc::PreVote(encode(&request)?.into());
+        self.call(call).await.map(|Stored(response)| response)
     }
+}
+
+impl NetSnapshot<Types> for PeerNetwork {
+    type SnapshotData = SnapshotFile;
 
     async fn full_snapshot(
         &mut self,
@@ -294,67 +239,33 @@ impl RaftNetwork<Types> for PeerNetwork {
             sent = self.send_snapshot(vote, snapshot, &option) => sent,
         }
     }
+}
 
-    async fn vote(
+impl NetTransferLeader<Types> for PeerNetwork {
+    async fn transfer_leader(
         &mut self,
-        rpc: VoteRequest<u64>,
+        request: TransferLeaderRequest<Types>,
         _option: RPCOption,
-    ) -> Result<VoteResponse<u64>, RPCError<u64, Peer, RaftError<u64>>> {
-        let response: VoteResponse<u64> =
-            self.link.call(PeerRpc::Vote(encode(&rpc)?.into())).await?;
-        if response.vote_granted {
-            self.peer_acks.record(self.link.target, rpc.vote, None);
-        }
-        Ok(response)
-    }
-
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(RETRY_DELAY))
+    ) -> RpcResult<TransferLeaderResponse<Types>> {
+        let call = PeerRpc::TransferLeader(encode(&request)?.into());
+        self.call(call).await.map(Ok)
     }
 }
 
-impl Link {
-    async fn append(&self, rpc: AppendEntriesRequest<Types>) -> AppendResult {
-        let call = PeerRpc::Append(encode(&rpc)?.into());
-        drop(rpc);
-        self.call(call).await
-    }
-
-    async fn call<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
-        &self,
-        call: PeerRpc,
-    ) -> Result<T, RPCError<u64, Peer, E>> {
-        self.decode_reply(self.peers.call(self.target, &self.peer, call).await)
-    }
-
-    /// Decodes a reply into the peer's response, a remote openraft error or a local transport
-    /// error.
-    fn decode_reply<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
-        &self,
-        reply: Result<Vec<u8>, RpcError>,
-    ) -> Result<T, RPCError<u64, Peer, E>> {
-        let reply = reply.map_err(|error| call_error(&error))?;
-        let result: Result<T, E> =
-            decode(&self.peer, &reply).map_err(|error| call_error(&error))?;
-        result.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
+impl NetBackoff<Types> for PeerNetwork {
+    fn backoff(&self) -> Option<Backoff> {
+        let delay = self.network.timeouts.retry_delay();
+        Some(Backoff::new(std::iter::repeat(delay)))
     }
 }
 
-fn encode<T: Serialize, E: std::error::Error>(rpc: &T) -> Result<Vec<u8>, RPCError<u64, Peer, E>> {
-    codec::encode(rpc).map_err(|error| network_error(&error))
+fn encode<T: Storable>(request: &T) -> RpcResult<Vec<u8>> {
+    wire::encode(&request.to_form()).map_err(|error| unreachable(&error))
 }
 
-fn network_error<E: std::error::Error>(error: &dyn std::fmt::Display) -> RPCError<u64, Peer, E> {
-    RPCError::Network(NetworkError::new(&any_error(error)))
-}
-
-fn call_error<E: std::error::Error>(error: &RpcError) -> RPCError<u64, Peer, E> {
-    match error {
-        RpcError::NotSent { .. } | RpcError::Rejected { .. } => {
-            RPCError::Unreachable(Unreachable::new(&any_error(error)))
-        }
-        RpcError::NoResponse { .. } => network_error(error),
-    }
+/// Builds the error after which openraft waits before it tries again.
+fn unreachable(error: &dyn std::fmt::Display) -> RPCError<Types> {
+    RPCError::Unreachable(Unreachable::new(&any_error(error)))
 }
 
 #[cfg(test)]

@@ -25,8 +25,8 @@ pub(crate) use crate::raft::snapshot::receiver::{
 };
 
 const CURRENT_FILE: &str = "current.snapshot";
-/// Hard link to a received snapshot for which the log has been purged, but which is not installed
-/// yet.
+/// Left by an earlier version that crashed after it had purged the log for a received snapshot, but
+/// before it had installed that snapshot.
 const RECEIVED_FILE: &str = "arrived.snapshot";
 /// Suffix of incomplete files.
 const TEMP_SUFFIX: &str = ".tmp";
@@ -37,8 +37,6 @@ pub(crate) struct SnapshotStore {
     dir: Arc<dyn StoreDir>,
     keys: StoreKeys,
     current: Mutex<Option<SnapshotMeta>>,
-    /// Name of the file that receives the latest snapshot from a peer.
-    receiving: Mutex<Option<String>>,
     /// Counter for temporary file names.
     next_temp: AtomicU64,
 }
@@ -79,7 +77,6 @@ impl SnapshotStore {
             dir,
             keys,
             current: Mutex::new(loaded.as_ref().map(|(meta, _)| meta.clone())),
-            receiving: Mutex::new(None),
             next_temp: AtomicU64::new(0),
         };
         Ok((opened, loaded))
@@ -133,39 +130,11 @@ impl SnapshotStore {
     pub(crate) fn begin_receive(&self) -> io::Result<SnapshotFile> {
         let name = self.temp_name();
         let file = self.dir.create(&name)?.into();
-        *lock(&self.receiving) = Some(name.clone());
         Ok(SnapshotFile {
             file,
             name,
             dir: Arc::clone(&self.dir),
         })
-    }
-
-    /// Makes the received snapshot that ends at `end` durable before it is installed. This is
-    /// needed because openraft purges the log while the state machine is still installing the
-    /// snapshot. Blocks.
-    ///
-    /// # Errors
-    /// Returns any file system error.
-    pub(crate) fn persist_received(&self, end: LogId) -> io::Result<()> {
-        let current = lock(&self.current);
-        if current
-            .as_ref()
-            .is_some_and(|current| current.last_log_id >= Some(end))
-        {
-            return Ok(());
-        }
-        let names = self.dir.list()?;
-        let receiving = lock(&self.receiving).clone();
-        let Some(name) = receiving.filter(|name| names.contains(name)) else {
-            return Ok(());
-        };
-        self.dir.open(&name)?.sync()?;
-        if names.iter().any(|name| name == RECEIVED_FILE) {
-            self.dir.remove(RECEIVED_FILE)?;
-        }
-        self.dir.link(&name, RECEIVED_FILE)?;
-        self.dir.sync()
     }
 
     /// Opens the current snapshot. The file stays readable even if a newer snapshot replaces it.
@@ -227,7 +196,7 @@ pub(crate) fn last_snapshot_log_id(dir: &dyn StoreDir) -> Option<LogId> {
     let snapshots = [CURRENT_FILE, RECEIVED_FILE].map(|name| format::open(dir, name).ok());
     let log_ids = snapshots
         .into_iter()
-        .map(|opened| opened.and_then(|(meta, _)| meta.last_log_id));
+        .map(|opened| opened.and_then(|(header, _)| header.meta.last_log_id));
     log_ids.max().flatten()
 }
 

@@ -5,8 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::storage::RaftStateMachine;
-use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder};
+use futures::{Stream, TryStreamExt as _};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use torii_resource::Revision;
@@ -16,12 +17,8 @@ use crate::env::run_blocking;
 use crate::error::Error;
 use crate::metrics;
 use crate::raft::compaction::{CompactionDue, LogSizeTracker};
-use crate::raft::flush_progress::FlushProgress;
 use crate::raft::snapshot::{SnapshotContents, SnapshotFile, SnapshotStore};
-use crate::raft::types::{
-    Entry, LogId, LogReply, Snapshot, SnapshotMeta, StorageError, StoredMembership, Types,
-    storage_error,
-};
+use crate::raft::types::{LogId, LogReply, Snapshot, SnapshotMeta, StoredMembership, Types};
 use crate::sim::failpoint;
 use crate::state::apply::{AppliedCommand, Effect, apply};
 use crate::state::command::{Committed, LogCommand};
@@ -50,8 +47,6 @@ pub(crate) struct StateMachine {
     membership: StoredMembership,
     snapshots: Arc<SnapshotStore>,
     watch_hub: WatchHub,
-    /// Must be updated when a snapshot changes the voters.
-    flush_progress: FlushProgress,
     /// Index of the last applied entry plus one, or 0 if there is none.
     applied: watch::Sender<u64>,
     keys: StoreKeys,
@@ -66,7 +61,6 @@ impl StateMachine {
         snapshots: Arc<SnapshotStore>,
         loaded: Option<(SnapshotMeta, SnapshotContents)>,
         watch_hub: WatchHub,
-        flush_progress: FlushProgress,
         keys: StoreKeys,
         simulated: bool,
     ) -> Self {
@@ -76,7 +70,6 @@ impl StateMachine {
             membership: StoredMembership::default(),
             snapshots,
             watch_hub,
-            flush_progress,
             applied: watch::Sender::new(0),
             keys,
             log_size: LogSizeTracker::default(),
@@ -143,21 +136,21 @@ impl StateMachine {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.last_applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<LogReply>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
         failpoint::kill_if_enabled("before-apply");
         let mut replies = Vec::new();
         let mut updates = WatchUpdates::default();
-        for entry in entries {
+        while let Some((entry, responder)) = entries.try_next().await? {
             let mut results = Vec::new();
             match entry.payload {
                 EntryPayload::Blank => {}
@@ -170,15 +163,14 @@ impl RaftStateMachine<Types> for StateMachine {
                         // Another build, or a node with all keys, could read this command. Skipping
                         // it would make this node diverge, so the node must stop.
                         let command = command.decrypt(&self.keys).map_err(|error| {
-                            let subject = ErrorSubject::Apply(entry.log_id);
-                            storage_error(subject, ErrorVerb::Read, &error)
+                            io::Error::other(format!("entry {}: {error}", entry.log_id))
                         })?;
                         results.push(self.apply_command(&command, &mut updates));
                     }
                 }
             }
             self.last_applied = Some(entry.log_id);
-            replies.push(LogReply(results));
+            replies.extend(responder.map(|responder| (responder, LogReply(results))));
         }
         if updates.replaced {
             let history = RetainedBatches {
@@ -193,22 +185,21 @@ impl RaftStateMachine<Types> for StateMachine {
             self.watch_hub.compact(updates.compact_before);
         }
         self.publish_applied();
-        Ok(replies)
+        for (responder, reply) in replies {
+            responder.send(reply);
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         self.log_size
             .on_snapshot(self.last_applied.map_or(0, |id| id.index));
-        let snapshot_id = self
-            .last_applied
-            .map_or_else(|| "none".to_owned(), |id| id.to_string());
         SnapshotBuilder {
             state: self.state.clone(),
             history: self.watch_hub.history(),
             meta: SnapshotMeta {
                 last_log_id: self.last_applied,
                 last_membership: self.membership.clone(),
-                snapshot_id,
             },
             snapshots: Arc::clone(&self.snapshots),
             applied: self.subscribe_applied(),
@@ -216,46 +207,27 @@ impl RaftStateMachine<Types> for StateMachine {
         }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotFile>, StorageError> {
-        let file = self.snapshots.begin_receive();
-        file.map(Box::new)
-            .map_err(|error| snapshot_error(ErrorVerb::Write, &error))
-    }
-
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: Box<SnapshotFile>,
-    ) -> Result<(), StorageError> {
-        let mut snapshot = snapshot;
-        let failed = |error: &dyn std::fmt::Display| snapshot_error(ErrorVerb::Write, error);
-        snapshot
-            .flush_writes()
-            .await
-            .map_err(|error| failed(&error))?;
+        mut snapshot: SnapshotFile,
+    ) -> io::Result<()> {
+        snapshot.flush_writes().await?;
         let (snapshots, expected) = (Arc::clone(&self.snapshots), meta.clone());
         let data = run_blocking(self.simulated, move || {
             snapshots.install(&expected, &snapshot)
         })
-        .await
-        .map_err(|error| failed(&error))?
-        .map_err(|error| failed(&error))?;
+        .await??;
         failpoint::kill_if_enabled("snapshot-install");
-        // Otherwise a node that is now the sole voter could keep acking entries early.
-        let voters = meta.last_membership.membership().get_joint_config();
-        self.flush_progress.set_voters(voters);
         self.replace(meta, data);
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        let current = self
-            .snapshots
-            .current()
-            .map_err(|error| snapshot_error(ErrorVerb::Read, &error))?;
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        let current = self.snapshots.current()?;
         Ok(current.map(|(meta, file)| Snapshot {
             meta,
-            snapshot: Box::new(file),
+            snapshot: file,
         }))
     }
 }
@@ -296,23 +268,20 @@ impl SnapshotBuilder {
 }
 
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        let failed = |error: &dyn std::fmt::Display| snapshot_error(ErrorVerb::Write, error);
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let data = SnapshotContents {
             state: self.state.clone(),
             history: std::mem::take(&mut self.history),
         };
-        self.save(data).await.map_err(|error| failed(&error))?;
-        let current = self.snapshots.current().map_err(|error| failed(&error))?;
-        let (meta, file) =
-            current.ok_or_else(|| failed(&"the snapshot that was just saved is missing"))?;
+        self.save(data).await?;
+        let current = self.snapshots.current()?;
+        let (meta, file) = current
+            .ok_or_else(|| io::Error::other("the snapshot that was just saved is missing"))?;
         Ok(Snapshot {
             meta,
-            snapshot: Box::new(file),
+            snapshot: file,
         })
     }
-}
-
-fn snapshot_error(verb: ErrorVerb, error: &dyn std::fmt::Display) -> StorageError {
-    storage_error(ErrorSubject::Snapshot(None), verb, error)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use crate::disk::Disk;
@@ -13,13 +13,15 @@ use crate::disk::writer::DiskWriter;
 use crate::raft::log::LogStore;
 use crate::raft::snapshot::SnapshotStore;
 use crate::raft::state_machine::StateMachine;
-use crate::raft::types::{StorageError, Types};
+use crate::raft::types::Types;
 use crate::watch::{RetentionLimits, WatchHub};
 
 struct Builder;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
-    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
+    async fn build(
+        &self,
+    ) -> Result<(TempDir, LogStore, StateMachine), openraft::StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
         let (disk, scan) = WalDisk::open(&dir.path().join("log")).unwrap();
         let disk: Arc<dyn Disk> = Arc::new(disk);
@@ -31,7 +33,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         )
         .unwrap();
         let snapshots = Arc::new(snapshots);
-        let log = LogStore::new(0, disk, &scan, writer, Arc::clone(&snapshots), false).unwrap();
+        let log = LogStore::new(0, disk, &scan, writer, 1 << 20).unwrap();
         let state_machine = StateMachine::new(
             snapshots,
             loaded,
@@ -40,7 +42,6 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
                 max_bytes: 1 << 20,
                 max_age: None,
             }),
-            log.flush_progress(),
             StoreKeys::from_secret([7; 32]),
             false,
         );
@@ -67,12 +68,8 @@ async fn snapshot_waits_for_disk_space_until_store_stops() {
         max_bytes: 1,
         max_age: None,
     };
-    let (watch_hub, progress) = (
-        WatchHub::new(limits),
-        crate::raft::flush_progress::FlushProgress::default(),
-    );
-    let mut state_machine =
-        StateMachine::new(Arc::new(snapshots), None, watch_hub, progress, keys, true);
+    let watch_hub = WatchHub::new(limits);
+    let mut state_machine = StateMachine::new(Arc::new(snapshots), None, watch_hub, keys, true);
     let mut tasks = tokio::task::JoinSet::new();
     disk.set_full(true);
     let mut builder = state_machine.get_snapshot_builder().await;
@@ -87,7 +84,8 @@ async fn snapshot_waits_for_disk_space_until_store_stops() {
     assert!(builder.build_snapshot().await.is_err());
 }
 
-#[test]
-fn passes_openraft_storage_suite() {
-    Suite::test_all(Builder).unwrap();
+#[tokio::test]
+async fn passes_openraft_storage_suite() {
+    let suite = crate::raft::runtime::seeded(Suite::test_all(Builder));
+    Box::pin(suite).await.unwrap();
 }

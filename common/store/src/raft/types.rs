@@ -1,11 +1,12 @@
 //! openraft type configuration and aliases.
 
 use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use openraft::{AnyError, ErrorSubject, ErrorVerb};
+use openraft::AnyError;
+use openraft::type_config::alias::{
+    EntryOf, LeaderIdOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::members::Member;
@@ -14,6 +15,7 @@ use crate::disk::encryption::{StoreKeyError, StoreKeys};
 use crate::error::Error;
 use crate::raft::runtime::Runtime;
 use crate::raft::snapshot::SnapshotFile;
+use crate::raft::state_machine::StateMachine;
 use crate::state::command::{Committed, LogCommand};
 
 /// Associated data for encrypting commands.
@@ -25,18 +27,28 @@ openraft::declare_raft_types!(
         R = LogReply,
         NodeId = u64,
         Node = Peer,
-        SnapshotData = SnapshotFile,
         AsyncRuntime = Runtime,
 );
 
-pub(crate) type Raft = openraft::Raft<Types>;
-pub(crate) type Entry = openraft::Entry<Types>;
-pub(crate) type LogId = openraft::LogId<u64>;
-pub(crate) type Vote = openraft::Vote<u64>;
-pub(crate) type StorageError = openraft::StorageError<u64>;
-pub(crate) type StoredMembership = openraft::StoredMembership<u64, Peer>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, Peer>;
-pub(crate) type Snapshot = openraft::Snapshot<Types>;
+pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
+pub(crate) type Entry = EntryOf<Types>;
+pub(crate) type LogId = LogIdOf<Types>;
+pub(crate) type Vote = VoteOf<Types>;
+pub(crate) type Membership = openraft::Membership<u64, Peer>;
+pub(crate) type StoredMembership = StoredMembershipOf<Types>;
+pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
+pub(crate) type Snapshot = SnapshotOf<Types, SnapshotFile>;
+/// A follower's response to an append: its last matching entry, or why it rejected the append.
+pub(crate) type AppendResult = openraft::raft::StreamAppendResult<Types>;
+
+/// Returns the log id of entry `index`, created by `leader` in `term`.
+pub(crate) fn log_id(term: u64, leader: u64, index: u64) -> LogId {
+    let leader_id = LeaderIdOf::<Types> {
+        term,
+        node_id: leader,
+    };
+    LogId::new(leader_id, index)
+}
 
 /// Name and address of a node in the replicated membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,21 +101,14 @@ impl EncryptedCommand {
 }
 
 /// Payload of a log entry: commands that are applied in order.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Payload {
     commands: Vec<EncryptedCommand>,
-    /// Set when the entry is appended to the proposer's log. This distinguishes "not the leader,
-    /// nothing happened" from "lost leadership, the entry may still commit".
-    #[serde(skip)]
-    logged: Option<Arc<AtomicBool>>,
 }
 
 impl Payload {
     pub(crate) fn new(commands: Vec<EncryptedCommand>) -> Self {
-        Self {
-            commands,
-            logged: None,
-        }
+        Self { commands }
     }
 
     pub(crate) fn commands(&self) -> &[EncryptedCommand] {
@@ -114,24 +119,11 @@ impl Payload {
     pub(crate) fn size(&self) -> usize {
         self.commands.iter().map(|command| command.0.len()).sum()
     }
-
-    /// Attaches and returns a flag that is set once the entry is appended to the log.
-    pub(crate) fn with_logged_flag(mut self) -> (Self, Arc<AtomicBool>) {
-        let logged = Arc::new(AtomicBool::new(false));
-        self.logged = Some(Arc::clone(&logged));
-        (self, logged)
-    }
-
-    pub(crate) fn mark_logged(&self) {
-        if let Some(logged) = &self.logged {
-            logged.store(true, Ordering::Release);
-        }
-    }
 }
 
-impl PartialEq for Payload {
-    fn eq(&self, other: &Self) -> bool {
-        self.commands == other.commands
+impl fmt::Display for Payload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
     }
 }
 
@@ -143,17 +135,8 @@ impl fmt::Debug for Payload {
 }
 
 /// The state machine's response to an entry: one result per command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogReply(pub(crate) Vec<Result<Committed, Error>>);
-
-/// Converts a disk or data failure to an openraft error, which is fatal to the node.
-pub(crate) fn storage_error(
-    subject: ErrorSubject<u64>,
-    verb: ErrorVerb,
-    error: &dyn fmt::Display,
-) -> StorageError {
-    StorageError::from_io_error(subject, verb, std::io::Error::other(error.to_string()))
-}
 
 /// Wraps a message in openraft's error type.
 pub(crate) fn any_error(error: &dyn fmt::Display) -> AnyError {

@@ -14,7 +14,7 @@ use crate::state::State;
 pub enum Mutant {
     /// A write is reported as durable before it is synced.
     AcknowledgeBeforeSync,
-    /// The leader counts a follower's acknowledgment before the entry is on its own disk.
+    /// The leader counts itself toward the quorum before the entry is on its own disk.
     LeaderDoesNotWaitForItself,
     /// A follower's acknowledgment counts even though its log may have been truncated since.
     StaleAcknowledgement,

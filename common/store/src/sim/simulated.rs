@@ -17,6 +17,7 @@ use crate::disk::sim::{LogImage, SimLog};
 use crate::disk::{Disk, LogScan, Slot};
 use crate::env::StoreEnv;
 use crate::error::OpenError;
+use crate::raft::stored::Stored;
 use crate::raft::types::{Entry, LogId, Vote};
 use crate::raft::{runtime, snapshot};
 
@@ -141,7 +142,7 @@ impl SimHost {
     pub fn durable_entries(&self, from: u64) -> Vec<EntrySummary> {
         let records = self.0.log.durable_records(from);
         let entries = records.into_iter().filter_map(|(_, record)| {
-            let entry: Entry = codec::decode(&record).ok()?;
+            let Stored::<Entry>(entry) = codec::decode(&record).ok()?;
             Some(summarize(&entry))
         });
         entries.collect()
@@ -150,7 +151,7 @@ impl SimHost {
     /// Returns the index up to which the log is durably purged. Earlier entries are in a snapshot.
     pub fn durable_purged(&self) -> Option<u64> {
         let bytes = self.0.log.durable_slot(Slot::Purged)?;
-        let id: LogId = codec::decode(&bytes).ok()?;
+        let Stored::<LogId>(id) = codec::decode(&bytes).ok()?;
         Some(id.index)
     }
 
@@ -162,7 +163,7 @@ impl SimHost {
     /// Returns the term and candidate of the durable vote.
     pub fn durable_vote(&self) -> Option<(u64, u64)> {
         let bytes = self.0.log.durable_slot(Slot::Vote)?;
-        let vote: Vote = codec::decode(&bytes).ok()?;
+        let Stored::<Vote>(vote) = codec::decode(&bytes).ok()?;
         Some((vote.leader_id.term, vote.leader_id.node_id))
     }
 }

@@ -1,8 +1,8 @@
 use crate::cluster::members::Member;
 use crate::cluster::peer::rpc::PeerRpc;
 use crate::cluster::peer::transport::{CallFuture, Messages, PeerTransport};
+use crate::cluster::peer::wire;
 use crate::config::RaftTimeouts;
-use crate::disk::codec;
 use crate::state::{State, View};
 use crate::watch::RetentionLimits;
 
@@ -51,7 +51,7 @@ impl Messages for FakePeers {
     fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
         assert!(matches!(call, PeerRpc::Digest(_)));
         let response = Some((Revision(5), view(peer.id / 3).digest()));
-        let response = codec::encode(&response).unwrap();
+        let response = wire::encode(&response).unwrap();
         Box::pin(async move { Ok(response) })
     }
 }

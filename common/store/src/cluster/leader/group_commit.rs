@@ -1,5 +1,4 @@
-//! Group commit on the leader: commands that arrive while a log entry is in flight share the next
-//! entry.
+//! Group commit on the leader: commands that arrive shortly after a log entry share the next entry.
 //!
 //! Each command gets its own result, but the cost of encoding, replicating and storing the entry is
 //! shared.
@@ -8,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::cluster::leader::{ProposeResult, commit_timed_out, propose};
 use crate::config::StoreConfig;
@@ -16,12 +15,13 @@ use crate::env::DiskReserve;
 use crate::raft::types::{EncryptedCommand, Raft};
 use crate::supervisor::StoreSupervisor;
 
-/// Maximum size of the commands in one entry. A single larger command gets its own entry. Must be
-/// below the size that the leader's log acknowledges early.
+/// Maximum size of the commands in one entry. A single larger command gets its own entry.
 const MAX_ENTRY_BYTES: usize = 96 << 10;
-/// Maximum number of entries in flight. While one is in flight, another starts only once it is
-/// full.
-const MAX_IN_FLIGHT: usize = 16;
+/// How long after one entry the next may start if it is not full and the first is still in flight.
+/// Waiting for the commit instead would add up to a round trip to each write.
+const ENTRY_INTERVAL: Duration = Duration::from_millis(1);
+/// Maximum number of entries in flight.
+const MAX_IN_FLIGHT: usize = 512;
 /// Capacity of the command queue. Further callers wait for space.
 const QUEUE_CAPACITY: usize = 1024;
 
@@ -154,7 +154,9 @@ async fn run<F>(
     F: Future<Output = Vec<ProposeResult>> + Send + 'static,
 {
     let mut in_flight = JoinSet::new();
+    let mut next_start = Instant::now();
     loop {
+        let is_waiting = !group.commands.is_empty() && in_flight.len() < MAX_IN_FLIGHT;
         tokio::select! {
             biased;
             Some(_) = in_flight.join_next() => {}
@@ -162,6 +164,7 @@ async fn run<F>(
                 Some(queued) => group.add(queued),
                 None => return,
             },
+            () = sleep_until(next_start), if is_waiting => {}
         }
         if in_flight.is_empty() {
             // Yield once, so that clients answered by the previous batch can add their next
@@ -174,11 +177,13 @@ async fn run<F>(
             {
                 group.add(queued);
             }
-            let can_start =
-                in_flight.is_empty() || group.is_full() && in_flight.len() < MAX_IN_FLIGHT;
+            let now = Instant::now();
+            let is_due = in_flight.is_empty() || group.is_full() || now >= next_start;
+            let can_start = is_due && in_flight.len() < MAX_IN_FLIGHT;
             if !can_start || group.commands.is_empty() {
                 break;
             }
+            next_start = now + ENTRY_INTERVAL;
             let (commands, replies) = group.take();
             let proposed = propose(commands);
             in_flight.spawn(async move {

@@ -6,12 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{Stream, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
-use tonic::{ConnectError, Status};
+use tonic::{ConnectError, Status, Streaming};
 use torii_proto::torii::peer::v1 as pb;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
 use torii_resource::Revision;
@@ -19,17 +21,16 @@ use torii_resource::Revision;
 use crate::cluster::leader::{ProposeResult, ReadIndex};
 use crate::cluster::members::{Member, Node};
 use crate::cluster::peer::MAX_MESSAGE_BYTES;
-use crate::cluster::peer::append_stream::AppendStream;
-use crate::cluster::peer::liveness::PeerLiveness;
+use crate::cluster::peer::liveness::{PeerLiveness, PendingRpc};
 use crate::cluster::peer::rpc::{PeerRpc, RpcError};
-use crate::cluster::peer::transport::{Messages, PeerLink, PeerTransport};
+use crate::cluster::peer::transport::{Messages, PeerLink, PeerTransport, Replies};
+use crate::cluster::peer::wire;
 use crate::cluster::rollback_check::{RollbackCheckRequest, RollbackCheckResponse};
 use crate::config::RaftTimeouts;
-use crate::disk::codec;
 use crate::raft::types::{EncryptedCommand, Peer};
 use crate::state::digest::Digest;
 
-/// Maximum gap between two RPCs that count as one continuous wait, in maximum election timeouts.
+/// Maximum gap between two RPCs that count as one continuous wait, in election timeouts.
 /// Leaders and candidates send more often than this.
 const MAX_RPC_GAP_TIMEOUTS: u32 = 3;
 
@@ -52,6 +53,25 @@ pub(crate) struct Peers {
     unresponsive: PeerLiveness,
     /// Tracks how long each peer has not completed a request.
     failing: PeerLiveness,
+    /// Tracks how long each peer has not accepted entries, even if it accepts heartbeats.
+    not_replicating: PeerLiveness,
+}
+
+/// Records the wait for one response. Dropping it counts as no response.
+pub(crate) struct RpcTracker<'a> {
+    responded: PendingRpc<'a>,
+    succeeded: Option<PendingRpc<'a>>,
+}
+
+impl RpcTracker<'_> {
+    /// Records the outcome.
+    pub(crate) fn finish<T>(self, response: &Result<T, RpcError>) {
+        let responded = matches!(response, Ok(_) | Err(RpcError::Rejected { .. }));
+        self.responded.finish(responded);
+        if let Some(succeeded) = self.succeeded {
+            succeeded.finish(response.is_ok());
+        }
+    }
 }
 
 /// Node addresses from the replicated membership.
@@ -88,7 +108,7 @@ impl Peers {
         configured: Vec<Member>,
         timeouts: &RaftTimeouts,
     ) -> Self {
-        let max_gap = timeouts.election_max * MAX_RPC_GAP_TIMEOUTS;
+        let max_gap = timeouts.election() * MAX_RPC_GAP_TIMEOUTS;
         Self {
             transport,
             configured,
@@ -96,6 +116,7 @@ impl Peers {
             channels: Mutex::new(BTreeMap::new()),
             unresponsive: PeerLiveness::new(max_gap),
             failing: PeerLiveness::new(max_gap),
+            not_replicating: PeerLiveness::new(max_gap),
         }
     }
 
@@ -110,60 +131,54 @@ impl Peers {
         call: PeerRpc,
     ) -> Result<Vec<u8>, RpcError> {
         let (member, client) = self.client(id, peer)?;
-        let response = async {
-            match client {
-                Client::Grpc(client) => call_grpc(client, id, call)
-                    .await
-                    .map_err(|status| classify_error(peer, &status)),
-                Client::Messages(messages) => messages.call(&member, call).await,
-            }
+        let tracker = RpcTracker {
+            responded: self.unresponsive.begin_rpc(id),
+            // A node that rejects everything else still answers pings.
+            succeeded: (call != PeerRpc::Ping).then(|| self.failing.begin_rpc(id)),
         };
-        self.track_liveness(id, response).await
+        let response = match client {
+            Client::Grpc(client) => call_grpc(client, id, call)
+                .await
+                .map_err(|status| classify_error(peer, &status)),
+            Client::Messages(messages) => messages.call(&member, call).await,
+        };
+        tracker.finish(&response);
+        response
     }
 
-    /// Sends entries to a node on the caller's stream, opening it if necessary.
-    ///
-    /// # Errors
-    /// See [`RpcError`].
-    pub(crate) async fn append(
+    /// Opens a stream of encoded appends to a node. They are sent without waiting for the response
+    /// headers.
+    pub(crate) fn append_stream(
         &self,
-        stream: &mut Option<AppendStream>,
         id: u64,
         peer: &Peer,
-        payload: Vec<u8>,
-    ) -> Result<Vec<u8>, RpcError> {
-        let (member, client) = self.client(id, peer)?;
-        let response = async {
-            match client {
-                Client::Grpc(client) => {
-                    let request = pb::RaftRequest {
-                        payload,
-                        target: id,
-                    };
-                    let response = AppendStream::send(stream, client, request).await;
-                    response.map_err(|status| classify_error(peer, &status))
-                }
-                Client::Messages(messages) => {
-                    messages
-                        .call(&member, PeerRpc::Append(payload.into()))
-                        .await
-                }
+        appends: BoxStream<'static, Vec<u8>>,
+    ) -> Replies {
+        match self.client(id, peer) {
+            Err(error) => stream::iter([Err(error)]).boxed(),
+            Ok((member, Client::Messages(messages))) => {
+                let calls = appends.map(|payload| PeerRpc::Append(payload.into()));
+                messages.stream(member, calls.boxed())
             }
-        };
-        self.track_liveness(id, response).await
+            Ok((_, Client::Grpc(client))) => {
+                let peer = peer.clone();
+                let requests = appends.map(move |payload| pb::RaftRequest {
+                    payload,
+                    target: id,
+                });
+                let replies = open_grpc_stream(client, requests).try_flatten_stream();
+                let replies = replies.map_err(move |status| classify_error(&peer, &status));
+                replies.map_ok(|reply| reply.result).boxed()
+            }
+        }
     }
 
-    /// Awaits a response and records the wait for liveness tracking.
-    async fn track_liveness<T>(
-        &self,
-        id: u64,
-        response: impl Future<Output = Result<T, RpcError>>,
-    ) -> Result<T, RpcError> {
-        let (liveness, progress) = (self.unresponsive.begin_rpc(id), self.failing.begin_rpc(id));
-        let response = response.await;
-        liveness.finish(matches!(response, Ok(_) | Err(RpcError::Rejected { .. })));
-        progress.finish(response.is_ok());
-        response
+    /// Starts tracking one request of [`Peers::append_stream`].
+    pub(crate) fn track_append(&self, id: u64) -> RpcTracker<'_> {
+        RpcTracker {
+            responded: self.unresponsive.begin_rpc(id),
+            succeeded: Some(self.not_replicating.begin_rpc(id)),
+        }
     }
 
     /// Sends the same RPC to several nodes and collects responses until `enough` holds or
@@ -186,7 +201,7 @@ impl Peers {
             && let Ok(Some(joined)) = timeout_at(deadline, requests.join_next()).await
         {
             if let Ok((id, Ok(bytes))) = joined
-                && let Ok(response) = codec::decode(&bytes)
+                && let Ok(response) = wire::decode(&bytes)
             {
                 responses.insert(id, response);
             }
@@ -220,7 +235,12 @@ impl Peers {
     /// Returns how long each node has not completed an RPC, either because it is unresponsive or
     /// because it rejects them, for example on a full disk.
     pub(crate) fn failing_for(&self) -> BTreeMap<u64, Duration> {
-        self.failing.durations()
+        let mut failing = self.failing.durations();
+        for (id, duration) in self.not_replicating.durations() {
+            let longest = failing.entry(id).or_default();
+            *longest = duration.max(*longest);
+        }
+        failing
     }
 
     /// Returns a client that connects lazily. Fails if the node's address is invalid or the store
@@ -333,8 +353,15 @@ async fn call_grpc(
     Ok(reply.into_inner().result)
 }
 
+async fn open_grpc_stream(
+    mut client: RaftPeerClient<Channel>,
+    requests: impl Stream<Item = pb::RaftRequest> + Send + 'static,
+) -> Result<Streaming<pb::RaftReply>, Status> {
+    Ok(client.append_stream(requests).await?.into_inner())
+}
+
 fn encode<T: Serialize>(peer: &Peer, request: &T) -> Result<Bytes, RpcError> {
-    codec::encode(request)
+    wire::encode(request)
         .map(Bytes::from)
         .map_err(|error| RpcError::NotSent {
             peer: peer.name.clone(),
@@ -343,7 +370,7 @@ fn encode<T: Serialize>(peer: &Peer, request: &T) -> Result<Bytes, RpcError> {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(peer: &Peer, bytes: &[u8]) -> Result<T, RpcError> {
-    codec::decode(bytes).map_err(|error| RpcError::NoResponse {
+    wire::decode(bytes).map_err(|error| RpcError::NoResponse {
         peer: peer.name.clone(),
         reason: format!("failed to decode response: {error}"),
     })
@@ -357,7 +384,10 @@ fn classify_error(peer: &Peer, status: &Status) -> RpcError {
         connecting |= error.is::<ConnectError>();
         cause = error.source();
     }
-    let (peer, reason) = (peer.name.clone(), status.message().to_owned());
+    let (peer, mut reason) = (peer.name.clone(), status.message().to_owned());
+    if status.code() == tonic::Code::Unimplemented {
+        reason.push_str("; check that it runs a compatible version of Torii");
+    }
     // A peer returns these codes before acting: it is the wrong node, lacks the service, or does
     // not recognize this node.
     let rejected = matches!(

@@ -5,9 +5,9 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::disk::codec;
+use crate::cluster::peer::wire::{self, WireError};
 
-/// Request to a peer. The response is opaque bytes.
+/// Request to a peer. The response is opaque bytes. Add new variants only at the end.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerRpc {
     /// Raft `AppendEntries`, with entries or as a heartbeat.
@@ -39,8 +39,8 @@ pub enum PeerRpc {
     Ping,
     /// Asks which voters the peer can reach.
     ReachableVoters,
-    /// Makes the peer campaign immediately. Sent by the leader to transfer leadership.
-    TimeoutNow,
+    /// Announces the leader's successor, which campaigns immediately.
+    TransferLeader(Bytes),
     /// Asks the leader to rotate the encryption key.
     RotateKeys,
     /// Asks the leader which nodes are inconsistent.
@@ -65,7 +65,7 @@ impl fmt::Debug for PeerRpc {
             Self::PreVote(bytes) => ("PreVote", bytes.len()),
             Self::Ping => ("Ping", 0),
             Self::ReachableVoters => ("ReachableVoters", 0),
-            Self::TimeoutNow => ("TimeoutNow", 0),
+            Self::TransferLeader(bytes) => ("TransferLeader", bytes.len()),
             Self::RotateKeys => ("RotateKeys", 0),
             Self::InconsistentNodes => ("InconsistentNodes", 0),
             Self::UnreachableVoters => ("UnreachableVoters", 0),
@@ -84,20 +84,23 @@ impl PeerRpc {
             .map(std::mem::take)
             .unwrap_or_default();
         // These types always encode.
-        let mut bytes = codec::encode(&head).unwrap_or_default();
+        let mut bytes = wire::encode(&head).unwrap_or_default();
         bytes.extend_from_slice(&payload);
         bytes
     }
 
     /// Decodes the output of [`PeerRpc::to_bytes`]. Returns `None` for invalid input.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (mut call, rest) = codec::decode_prefix::<Self>(bytes).ok()?;
-        match call.large_payload_mut() {
-            Some(payload) => *payload = Bytes::copy_from_slice(rest),
-            None if rest.is_empty() => {}
-            None => return None,
+        Self::decode(bytes).ok()
+    }
+
+    /// Like [`PeerRpc::from_bytes`], but returns the reason for a failure.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let (mut call, rest) = wire::decode_prefix::<Self>(bytes)?;
+        if let Some(payload) = call.large_payload_mut() {
+            *payload = Bytes::copy_from_slice(rest);
         }
-        Some(call)
+        Ok(call)
     }
 
     /// Returns the payload that may be large, if any.
@@ -166,7 +169,7 @@ mod tests {
         }
         let mut trailing = PeerRpc::ReadIndex.to_bytes();
         trailing.push(1);
-        assert!(PeerRpc::from_bytes(&trailing).is_none());
+        assert_eq!(PeerRpc::from_bytes(&trailing), Some(PeerRpc::ReadIndex));
         assert!(PeerRpc::from_bytes(b"").is_none());
     }
 }

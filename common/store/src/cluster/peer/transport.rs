@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
 use tonic::transport::{Channel, Endpoint, Error};
 
 use crate::cluster::members::Member;
@@ -15,10 +17,18 @@ type Connect = dyn Fn(&Member) -> Result<Channel, Error> + Send + Sync;
 /// Future that resolves to the response to a [`PeerRpc`].
 pub type CallFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, RpcError>> + Send>>;
 
+/// The responses to a stream of requests, in order.
+pub type Replies = BoxStream<'static, Result<Vec<u8>, RpcError>>;
+
 /// Transport for individual requests and responses, such as a simulated network.
 pub trait Messages: Send + Sync + 'static {
     /// Sends an RPC to a peer. The future may be dropped at any time, which abandons the response.
     fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture;
+
+    /// Sends RPCs that the peer must handle in order. By default, each waits for the previous one.
+    fn stream(self: Arc<Self>, peer: Member, calls: BoxStream<'static, PeerRpc>) -> Replies {
+        calls.then(move |call| self.call(&peer, call)).boxed()
+    }
 }
 
 /// How a store reaches its peers: gRPC over caller-provided channels, or individual messages.
@@ -79,9 +89,10 @@ impl PeerTransport {
 pub fn tune_endpoint(endpoint: Endpoint) -> Endpoint {
     endpoint
         .tcp_nodelay(true)
-        .connect_timeout(Duration::from_secs(1))
+        // TCP and TLS take two round trips, and a lost packet adds a second.
+        .connect_timeout(Duration::from_secs(5))
         .http2_keep_alive_interval(Duration::from_secs(5))
-        .keep_alive_timeout(Duration::from_secs(3))
+        .keep_alive_timeout(Duration::from_secs(5))
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20)
 }

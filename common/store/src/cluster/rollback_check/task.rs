@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
+use openraft::raft::VoteRequest;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::election::adopt_vote;
 use crate::cluster::members::Member;
 use crate::cluster::peer::client::Peers;
 use crate::cluster::rollback_check::decision::{Decision, Responses};
@@ -21,8 +22,10 @@ use crate::raft::log::LogReader;
 use crate::raft::types::{LogId, Peer, Raft, Vote};
 use crate::supervisor::stop;
 
-/// Silence after which a voter is considered absent, in maximum election timeouts.
-const ABSENCE_TIMEOUTS: u32 = 10;
+/// Silence after which a voter is considered absent, in election timeouts.
+const ABSENCE_TIMEOUTS: u32 = 2;
+/// Lower limit of that silence. Short timeouts must not weaken the check.
+const MIN_ABSENCE: Duration = Duration::from_millis(2400);
 
 /// The startup rollback check of one node.
 pub(crate) struct RollbackCheck {
@@ -43,7 +46,7 @@ pub(crate) struct RollbackCheck {
 impl RollbackCheck {
     /// Runs until the node is active or Raft stops.
     pub(crate) async fn run(self) {
-        let absence_timeout = self.timeouts.election_max * ABSENCE_TIMEOUTS;
+        let absence_timeout = MIN_ABSENCE.max(self.timeouts.election() * ABSENCE_TIMEOUTS);
         let contacts = self.contacts.iter();
         let contacts = contacts.map(|member| (member.id, member.into())).collect();
         let mut responses =
@@ -94,7 +97,7 @@ impl RollbackCheck {
                     }
                 }
                 // There are no other voters to query. Wait for their earlier responses to expire.
-                None | Some(Err(_)) => sleep(self.timeouts.heartbeat).await,
+                None | Some(Err(_)) => sleep(self.timeouts.retry_delay()).await,
             }
         }
     }
@@ -106,7 +109,7 @@ impl RollbackCheck {
         peer: Peer,
         is_retry: bool,
     ) -> impl Future<Output = (u64, Option<RollbackCheckResponse>)> + Send + use<> {
-        let delay = self.timeouts.heartbeat;
+        let (delay, time_limit) = (self.timeouts.retry_delay(), self.timeouts.election());
         let peers = Arc::clone(&self.peers);
         let request = RollbackCheckRequest {
             from: self.local_id,
@@ -116,7 +119,7 @@ impl RollbackCheck {
             if is_retry {
                 sleep(delay).await;
             }
-            let response = timeout(delay * 4, peers.rollback_check(id, &peer, &request)).await;
+            let response = timeout(time_limit, peers.rollback_check(id, &peer, &request)).await;
             (id, response.ok().and_then(Result::ok))
         }
     }
@@ -130,6 +133,17 @@ impl RollbackCheck {
         self.phase.set(StartupPhase::Active);
         true
     }
+}
+
+/// Adopts a vote greater than the node's own, as if a candidate with a long enough log had
+/// requested it.
+///
+/// Returns whether the node now has this vote or a greater one. openraft rejects the vote while the
+/// known leader's lease is valid.
+async fn adopt_vote(raft: &Raft, vote: Vote) -> bool {
+    let request = VoteRequest::new(vote, Some(LogId::new(vote.leader_id, u64::MAX)));
+    let response = raft.vote(request).await;
+    response.is_ok_and(|response| response.vote.leader_id >= vote.leader_id)
 }
 
 #[cfg(test)]

@@ -1,25 +1,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use openraft::{CommittedLeaderId, Membership};
 use tokio::time::Instant;
 
 use crate::cluster::rollback_check::decision::{Decision, Responses};
-use crate::raft::types::Peer;
+use crate::raft::types::{Membership, Peer, log_id};
 
 use super::*;
 
 const ABSENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
-fn log_id(term: u64, leader: u64, index: u64) -> LogId {
-    LogId::new(CommittedLeaderId::new(term, leader), index)
-}
-
 fn voters(all: &[u64]) -> StoredMembership {
     let nodes: BTreeMap<u64, Peer> = all.iter().map(|id| (*id, Peer::default())).collect();
     let voters: BTreeSet<u64> = all.iter().copied().collect();
     let log_id = log_id(1, 1, all.len() as u64);
-    StoredMembership::new(Some(log_id), Membership::new(vec![voters], nodes))
+    StoredMembership::new(Some(log_id), Membership::new(vec![voters], nodes).unwrap())
 }
 
 fn position_at(vote: Vote, last: LogId) -> NodePosition {
@@ -225,7 +220,7 @@ fn queries_voters_known_only_to_peers() {
 fn empty_node_queries_configured_contacts() {
     let start = Instant::now();
     let local = NodePosition {
-        vote: Vote::default(),
+        vote: Vote::new(0, 0),
         last: None,
         membership: StoredMembership::default(),
     };

@@ -209,16 +209,6 @@ impl StoreDir for SimDir {
         Ok(())
     }
 
-    fn link(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut state = self.state();
-        if state.visible.contains_key(to) {
-            return Err(io::ErrorKind::AlreadyExists.into());
-        }
-        let inode = state.find(from)?;
-        state.record_change(DirChange::Put(to.to_owned(), inode));
-        Ok(())
-    }
-
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut state = self.state();
         state.find(name)?;

@@ -5,18 +5,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::disk::codec;
 use crate::disk::{DiskWrite, Slot};
-use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::entry_size;
+use crate::raft::stored::Stored;
 use crate::raft::types::{Entry, LogId, Vote};
 
 /// Bytes of entries cached for slightly lagging followers. Entries that are not yet durable are
 /// never evicted.
-const CACHE_BYTES: usize = 8 << 20;
-/// Cache size on a sole voter, which reads a committed entry only once, to apply it.
-pub(super) const SOLE_VOTER_CACHE_BYTES: usize = 1 << 20;
-/// Maximum size of an append that a leader acks early. A larger append would be resent while the
-/// disk is still busy.
-pub(super) const MAX_EARLY_ACK_BYTES: usize = 128 << 10;
+pub(crate) const CACHE_BYTES: usize = 8 << 20;
+/// Cache size on a single node, which reads a committed entry only once, to apply it.
+pub(crate) const SINGLE_NODE_CACHE_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Tail {
@@ -31,7 +28,10 @@ pub(super) struct Tail {
     /// The newest entries, contiguous.
     pub(super) cached: BTreeMap<u64, Entry>,
     pub(super) cached_bytes: usize,
-    pub(super) flush_progress: FlushProgress,
+    /// Limit on `cached_bytes`.
+    pub(super) max_cached_bytes: usize,
+    /// First index that is not durable.
+    pub(super) durable: u64,
     /// Last value written to [`Slot::Synced`].
     pub(super) synced: u64,
 }
@@ -54,34 +54,13 @@ impl Tail {
 
     /// Records that all entries below `next` are durable, and evicts the oldest from the cache.
     pub(super) fn mark_durable(&mut self, next: u64) {
-        self.flush_progress.advance(next);
-        let durable = self.flush_progress.next_index();
-        let limit = if self.flush_progress.has_peers() {
-            CACHE_BYTES
-        } else {
-            SOLE_VOTER_CACHE_BYTES
-        };
-        while self.cached_bytes > limit {
+        self.durable = self.durable.max(next);
+        while self.cached_bytes > self.max_cached_bytes {
             match self.cached.first_key_value() {
-                Some((&index, _)) if index < durable => self.evict(index),
+                Some((&index, _)) if index < self.durable => self.evict(index),
                 _ => break,
             }
         }
-    }
-
-    /// Returns whether this node appends `entries` as the current leader and may replicate them
-    /// before they are durable.
-    pub(super) fn can_ack_early(&self, local_id: u64, entries: &[Entry]) -> bool {
-        let is_own_entry = |entry: &Entry| {
-            self.vote.is_some_and(|vote| {
-                vote.committed
-                    && vote.leader_id.node_id == local_id
-                    && vote.leader_id == entry.log_id.leader_id
-            })
-        };
-        self.flush_progress.can_ack_early()
-            && entries.iter().all(is_own_entry)
-            && entries.iter().map(entry_size).sum::<usize>() <= MAX_EARLY_ACK_BYTES
     }
 
     /// Returns a write of the committed log id if it has changed. The value is only a hint, so it
@@ -90,7 +69,7 @@ impl Tail {
         if !std::mem::take(&mut self.committed_dirty) {
             return None;
         }
-        let value = codec::encode(&self.committed?).ok()?;
+        let value = codec::encode(&Stored(self.committed?)).ok()?;
         Some(DiskWrite::Set {
             slot: Slot::Committed,
             value,
@@ -101,7 +80,7 @@ impl Tail {
     /// append, because a separate sync would double the cost of a commit. It therefore covers all
     /// acknowledged entries except the newest.
     pub(super) fn synced_change(&mut self) -> Option<DiskWrite> {
-        let durable = self.flush_progress.next_index();
+        let durable = self.durable;
         if self.synced == durable {
             return None;
         }

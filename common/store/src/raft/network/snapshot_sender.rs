@@ -3,25 +3,25 @@
 
 use std::io::{self, SeekFrom};
 
-use openraft::error::{Fatal, NetworkError, StreamingError};
+use openraft::errors::{NetworkError, StreamingError};
 use openraft::network::RPCOption;
 use openraft::raft::SnapshotResponse;
-use openraft::{ErrorSubject, ErrorVerb};
+use openraft::{ErrorSubject, ErrorVerb, StorageError};
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::peer::client::decode;
 use crate::cluster::peer::rpc::PeerRpc;
-use crate::disk::codec;
-use crate::raft::network::{PeerNetwork, RETRY_DELAY};
+use crate::cluster::peer::wire;
+use crate::raft::network::PeerNetwork;
 use crate::raft::snapshot::{Chunk, ChunkAck, SnapshotFile, SnapshotIdentity};
-use crate::raft::types::{Snapshot, Types, Vote, any_error, storage_error};
+use crate::raft::types::{Snapshot, Types, Vote, any_error};
 
 /// Number of consecutive RPCs without progress after which the transfer is aborted. openraft then
 /// starts another transfer, which resumes at the same offset.
 const MAX_ATTEMPTS: u32 = 10;
 
-pub(super) type SendOutcome = Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>>;
+pub(super) type SendOutcome = Result<SnapshotResponse<Types>, StreamingError<Types>>;
 
 impl PeerNetwork {
     /// Sends the snapshot until the peer has installed it or reports a greater vote.
@@ -31,8 +31,13 @@ impl PeerNetwork {
         snapshot: Snapshot,
         option: &RPCOption,
     ) -> SendOutcome {
-        let failed =
-            |error: io::Error| storage_error(ErrorSubject::Snapshot(None), ErrorVerb::Read, &error);
+        let failed = |error: io::Error| {
+            StorageError::<Types>::from_io_error(
+                ErrorSubject::Snapshot(None),
+                ErrorVerb::Read,
+                error,
+            )
+        };
         let mut source = snapshot.snapshot;
         let file = SnapshotIdentity::read(snapshot.meta, &mut source)
             .await
@@ -58,13 +63,13 @@ impl PeerNetwork {
                 }
                 Ok(ack) if ack.bytes >= file.length => {
                     let last = file.meta.last_log_id;
-                    self.peer_acks.record(self.link.target, vote, last);
+                    self.network.peer_acks.record(self.target, vote, last);
                     return Ok(SnapshotResponse::new(vote));
                 }
                 Ok(ack) => {
                     if !is_probe && ack.bytes < offset {
                         // The peer restarted, or the complete file failed its checksum.
-                        return Err(NetworkError::new(&any_error(
+                        return Err(NetworkError::<Types>::new(&any_error(
                             &"the peer restarted the snapshot transfer",
                         ))
                         .into());
@@ -76,12 +81,12 @@ impl PeerNetwork {
                     "the peer is not accepting snapshot chunks".to_owned()
                 }
                 Err(reason) => {
-                    sleep(RETRY_DELAY).await;
+                    sleep(self.network.timeouts.retry_delay()).await;
                     reason
                 }
             };
             if attempts >= MAX_ATTEMPTS {
-                return Err(NetworkError::new(&any_error(&reason)).into());
+                return Err(NetworkError::<Types>::new(&any_error(&reason)).into());
             }
             data = read_chunk(&mut source, offset, size)
                 .await
@@ -90,13 +95,13 @@ impl PeerNetwork {
     }
 
     async fn send_chunk(&self, chunk: &Chunk, data: Vec<u8>) -> Result<ChunkAck, String> {
-        let header = codec::encode(chunk).map_err(|error| error.to_string())?;
+        let header = wire::encode(chunk).map_err(|error| error.to_string())?;
         let call = PeerRpc::Snapshot {
             header: header.into(),
             data: data.into(),
         };
-        let peer = &self.link.peer;
-        let reply = self.link.peers.call(self.link.target, peer, call).await;
+        let peer = &self.peer;
+        let reply = self.network.peers.call(self.target, peer, call).await;
         let response = reply.and_then(|reply| decode(peer, &reply));
         response.map_err(|error| error.to_string())
     }

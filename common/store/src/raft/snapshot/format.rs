@@ -19,6 +19,7 @@ use crate::disk::encryption::StoreKeys;
 use crate::disk::fs::{File, StoreDir};
 use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
 use crate::raft::snapshot::framing::{invalid_data, read_value, write_value};
+use crate::raft::stored;
 use crate::raft::types::SnapshotMeta;
 use crate::sim::failpoint;
 use crate::state::audit::AuditLog;
@@ -38,6 +39,15 @@ pub(crate) struct SnapshotContents {
     pub(crate) state: State,
     /// Retained batches that lead to `state`.
     pub(crate) history: RetainedBatches,
+}
+
+/// The unencrypted header.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Header {
+    #[serde(with = "stored")]
+    pub(super) meta: SnapshotMeta,
+    /// No longer set, but part of the encryption context of older files.
+    snapshot_id: String,
 }
 
 /// Table of contents, which precedes the other values.
@@ -102,8 +112,12 @@ pub(super) fn write(
     let version = data.state.cluster_version;
     let is_v1 = version == ClusterVersion::V1;
     output.write_all(if is_v1 { MAGIC_V1 } else { MAGIC })?;
-    write_value(&mut output, meta)?;
-    let encryptor = EncryptingWriter::new(&mut output, keys, &encryption_context(meta)?);
+    let header = Header {
+        meta: meta.clone(),
+        snapshot_id: String::new(),
+    };
+    write_value(&mut output, &header)?;
+    let encryptor = EncryptingWriter::new(&mut output, keys, &encryption_context(&header)?);
     let mut frame = FrameEncoder::new(encryptor);
     if !is_v1 {
         write_value(&mut frame, &version)?;
@@ -158,8 +172,8 @@ fn write_contents(output: &mut impl Write, data: &SnapshotContents) -> io::Resul
 }
 
 /// Returns the encryption context, which binds the encrypted section to this snapshot's metadata.
-fn encryption_context(meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
-    let meta = codec::encode(meta).map_err(io::Error::other)?;
+fn encryption_context(header: &Header) -> io::Result<Vec<u8>> {
+    let meta = codec::encode(header).map_err(io::Error::other)?;
     Ok(Digest::from_parts(&[b"snapshot", &meta])
         .as_bytes()
         .to_vec())
@@ -174,13 +188,13 @@ pub(super) fn load(
     name: &str,
     keys: &StoreKeys,
 ) -> io::Result<(SnapshotMeta, SnapshotContents)> {
-    let (meta, input) = open(dir, name)?;
+    let (header, input) = open(dir, name)?;
     let mut magic = [0; 8];
     dir.open(name)?.read_exact(&mut magic)?;
     let mut frame = FrameDecoder::new(DecryptingReader::new(
         input,
         keys,
-        &encryption_context(&meta)?,
+        &encryption_context(&header)?,
     ));
     let version = match &magic {
         MAGIC_V1 => ClusterVersion::V1,
@@ -188,17 +202,14 @@ pub(super) fn load(
     };
     let mut contents = read_contents(&mut frame)?;
     contents.state.cluster_version = version;
-    Ok((meta, contents))
+    Ok((header.meta, contents))
 }
 
 /// Verifies a snapshot's checksum and reads its unencrypted header.
 ///
 /// # Errors
 /// Returns `InvalidData` if the snapshot is corrupt.
-pub(super) fn open(
-    dir: &dyn StoreDir,
-    name: &str,
-) -> io::Result<(SnapshotMeta, impl Read + use<>)> {
+pub(super) fn open(dir: &dyn StoreDir, name: &str) -> io::Result<(Header, impl Read + use<>)> {
     let mut input = BufReader::new(dir.open(name)?);
     let length = verify(&mut input)?;
     input.seek(SeekFrom::Start(MAGIC.len() as u64))?;

@@ -8,12 +8,15 @@
 use std::io;
 use std::sync::Arc;
 
+use openraft::raft::AppendEntriesRequest;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 
+use crate::raft::runtime::seeded;
 use crate::raft::snapshot::{SnapshotFile, SnapshotStore};
-use crate::raft::types::{Raft, Snapshot, SnapshotMeta, Vote};
+use crate::raft::stored;
+use crate::raft::types::{LogId, Raft, Snapshot, SnapshotMeta, Vote};
 
 /// Size of the checksum at the end of a snapshot file.
 const FOOTER_BYTES: u64 = 4;
@@ -21,6 +24,7 @@ const FOOTER_BYTES: u64 = 4;
 /// Identifies a snapshot file. A transfer resumes only for the same file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotIdentity {
+    #[serde(with = "stored")]
     pub(crate) meta: SnapshotMeta,
     /// File size in bytes.
     pub(crate) length: u64,
@@ -49,6 +53,7 @@ impl SnapshotIdentity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Chunk {
     /// The leader's vote.
+    #[serde(with = "stored")]
     pub(crate) vote: Vote,
     pub(crate) file: SnapshotIdentity,
     /// Offset of the data in the file.
@@ -61,6 +66,7 @@ pub(crate) struct Chunk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ChunkAck {
     /// The receiver's vote. If it is greater than the leader's, the chunk was rejected.
+    #[serde(with = "stored")]
     pub(crate) vote: Vote,
     /// Number of bytes received so far. If this is the whole file, the snapshot is installed.
     pub(crate) bytes: u64,
@@ -70,7 +76,7 @@ pub(crate) struct ChunkAck {
 #[derive(Debug)]
 struct PartialSnapshot {
     identity: SnapshotIdentity,
-    file: Box<SnapshotFile>,
+    file: SnapshotFile,
     bytes: u64,
     /// Running checksum, excluding the footer.
     hasher: crc32fast::Hasher,
@@ -129,7 +135,7 @@ impl SnapshotReceiver {
                 state.partial.take().inspect(PartialSnapshot::discard);
                 PartialSnapshot {
                     identity: chunk.file.clone(),
-                    file: Box::new(self.snapshots.begin_receive()?),
+                    file: self.snapshots.begin_receive()?,
                     bytes: 0,
                     hasher: crc32fast::Hasher::new(),
                 }
@@ -150,6 +156,11 @@ impl SnapshotReceiver {
             partial.discard();
             return Ok(ChunkAck { vote, bytes: 0 });
         }
+        if log_contains(raft, vote, chunk.file.meta.last_log_id).await? {
+            partial.discard();
+            state.installed = Some(chunk.file);
+            return Ok(ChunkAck { vote, bytes });
+        }
         let snapshot = Snapshot {
             meta: chunk.file.meta.clone(),
             snapshot: partial.file,
@@ -162,6 +173,26 @@ impl SnapshotReceiver {
         state.installed = Some(chunk.file);
         Ok(ChunkAck { vote, bytes })
     }
+}
+
+/// Returns whether the log already contains the committed entry `last`, as when the leader has
+/// missed acknowledgments. The node then needs no snapshot.
+///
+/// openraft 0.10.0-alpha.37 mishandles a snapshot that ends inside the log or arrives while log
+/// writes are pending. The first of the two empty appends waits for those writes.
+async fn log_contains(raft: &Raft, vote: Vote, last: Option<LogId>) -> io::Result<bool> {
+    let mut contains = false;
+    for last in [None, last] {
+        let request = AppendEntriesRequest {
+            vote,
+            prev_log_id: last,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        let response = seeded(raft.append_entries(request)).await;
+        contains = response.map_err(io::Error::other)?.is_success();
+    }
+    Ok(contains)
 }
 
 impl PartialSnapshot {

@@ -1,7 +1,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use openraft::CommittedLeaderId;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 
 use std::path::Path;
@@ -9,6 +8,8 @@ use std::path::Path;
 use crate::disk::fs::OsDir;
 use crate::state::State;
 use crate::watch::{Batch, RetainedBatches};
+
+use crate::raft::types::log_id;
 
 use super::*;
 
@@ -25,7 +26,7 @@ fn open(
 
 fn meta(index: u64) -> SnapshotMeta {
     SnapshotMeta {
-        last_log_id: Some(LogId::new(CommittedLeaderId::new(1, 1), index)),
+        last_log_id: Some(log_id(1, 1, index)),
         ..SnapshotMeta::default()
     }
 }
@@ -129,7 +130,7 @@ fn corrupt_or_truncated_snapshot_is_rejected() {
 }
 
 #[tokio::test]
-async fn received_snapshot_survives_crash_after_log_purge() {
+async fn snapshot_received_by_earlier_version_survives_crash_after_log_purge() {
     let sender = tempfile::tempdir().unwrap();
     let (snapshots, _) = open(sender.path(), None).unwrap();
     snapshots.save(&meta(9), &contents(50)).unwrap();
@@ -143,9 +144,7 @@ async fn received_snapshot_survives_crash_after_log_purge() {
             .await
             .unwrap();
         file.flush_writes().await.unwrap();
-        snapshots
-            .persist_received(meta(9).last_log_id.unwrap())
-            .unwrap();
+        std::fs::write(dir.join(RECEIVED_FILE), &bytes).unwrap();
         (snapshots, file)
     };
     let dir = tempfile::tempdir().unwrap();

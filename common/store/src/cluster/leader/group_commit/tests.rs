@@ -45,7 +45,7 @@ async fn enqueue(
     results
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queued_commands_share_next_entry_and_get_own_results() {
     let (batcher, mut proposed) = batcher();
     let first = enqueue(&batcher, &[1]).await;
@@ -61,7 +61,7 @@ async fn queued_commands_share_next_entry_and_get_own_results() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn full_entry_starts_immediately_and_large_command_is_alone() {
     let (batcher, mut proposed) = batcher();
     let _first = enqueue(&batcher, &[1]).await;
@@ -73,7 +73,7 @@ async fn full_entry_starts_immediately_and_large_command_is_alone() {
     assert_eq!(group, [10 * MAX_ENTRY_BYTES]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn abandoned_command_is_not_proposed() {
     let (batcher, mut proposed) = batcher();
     let _first = enqueue(&batcher, &[1]).await;
@@ -84,10 +84,20 @@ async fn abandoned_command_is_not_proposed() {
     assert_eq!(proposed.recv().await.unwrap().0, [3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn timeout_reports_unknown_outcome() {
     let (batcher, _proposed) = batcher();
     let command = EncryptedCommand::from_bytes(Bytes::from_static(b"x"));
     let result = batcher.propose(command, Duration::ZERO).await;
     assert!(matches!(result, ProposeResult::Unknown(_)), "{result:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_does_not_wait_for_a_slow_commit() {
+    let (batcher, mut proposed) = batcher();
+    let _first = enqueue(&batcher, &[1]).await;
+    let (_, _in_flight) = proposed.recv().await.unwrap();
+    let _second = enqueue(&batcher, &[2]).await;
+    let next = timeout(ENTRY_INTERVAL * 5, proposed.recv()).await;
+    assert_eq!(next.unwrap().unwrap().0, [2]);
 }

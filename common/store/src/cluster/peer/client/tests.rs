@@ -32,15 +32,14 @@ fn peers(rejects: bool) -> Peers {
     )
 }
 
-/// Pings node 7 with a short timeout.
+/// Calls node 7 with a short timeout.
 async fn ping(peers: &Peers) {
     let peer = Peer::default();
-    let request = peers.call(7, &peer, PeerRpc::Ping);
+    let request = peers.call(7, &peer, PeerRpc::ReadIndex);
     let _ = timeout(Duration::from_millis(50), request).await;
 }
 
-/// A follower contacts other nodes only during elections. If one failed RPC counted forever, a
-/// starting node would consider that peer down and skip it in the rollback check.
+/// If one failed RPC counted forever, a starting node would consider that peer down and skip it in the rollback check.
 #[tokio::test(start_paused = true)]
 async fn single_failed_rpc_does_not_count_as_ongoing_silence() {
     let peers = peers(false);
@@ -63,7 +62,7 @@ async fn peer_is_unresponsive_while_rpcs_keep_failing() {
     assert_eq!(peers.unresponsive_for()[&7], start.elapsed());
     // A single RPC may be pending for a long time.
     let peer = Peer::default();
-    let request = peers.call(7, &peer, PeerRpc::Ping);
+    let request = peers.call(7, &peer, PeerRpc::ReadIndex);
     let _ = timeout(Duration::from_secs(9), request).await;
     assert_eq!(peers.unresponsive_for()[&7], start.elapsed());
 }

@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use openraft::error::RaftError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use openraft::{CommittedLeaderId, Entry, EntryPayload};
+use openraft::raft::AppendEntriesRequest;
+use openraft::{Entry, EntryPayload};
 
 use crate::cluster::peer::rpc::{PeerRpc, RpcError};
 use crate::cluster::peer::transport::{CallFuture, Messages, PeerTransport};
+use crate::cluster::peer::wire;
 use crate::config::StoreConfig;
-use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;
 use crate::handle::Store;
-use crate::raft::types::Types;
+use crate::raft::stored::Stored;
+use crate::raft::types::{AppendResult, Types};
 use crate::sim::simulated::SimHost;
+
+use crate::raft::types::log_id;
 
 use super::*;
 
@@ -39,7 +41,7 @@ impl Messages for FakePeers {
         let response = match (call, peers.get_mut(&peer.id)) {
             (PeerRpc::RollbackCheck(_), Some((response, count))) => {
                 *count += 1;
-                Ok(codec::encode(response).unwrap())
+                Ok(wire::encode(response).unwrap())
             }
             _ => Err(RpcError::NotSent {
                 peer: peer.name.clone(),
@@ -55,11 +57,11 @@ async fn append(
     store: &Store,
     node: &Member,
     request: AppendEntriesRequest<Types>,
-) -> Option<AppendEntriesResponse<u64>> {
-    let call = PeerRpc::Append(codec::encode(&request).unwrap().into());
+) -> Option<AppendResult> {
+    let call = PeerRpc::Append(wire::encode(&Stored(request)).unwrap().into());
     let response = store.handle_rpc(node.id, call).await.ok()?;
-    let response: Result<_, RaftError<u64>> = codec::decode(&response).unwrap();
-    Some(response.unwrap())
+    let Stored(response) = wire::decode(&response).unwrap();
+    Some(response)
 }
 
 /// The node may have cast the greater vote before its data was rolled back. With an older vote, it
@@ -79,14 +81,14 @@ async fn late_greater_vote_is_adopted_before_node_becomes_active() {
         from: b.id,
         acked: None,
     };
-    let query = PeerRpc::RollbackCheck(codec::encode(&query).unwrap().into());
+    let query = PeerRpc::RollbackCheck(wire::encode(&query).unwrap().into());
     let local = store.handle_rpc(a.id, query).await.unwrap();
-    let local: RollbackCheckResponse = codec::decode(&local).unwrap();
+    let local: RollbackCheckResponse = wire::decode(&local).unwrap();
     let start = local.position.last;
 
     // Node b is the leader and has one more entry. It has found c unresponsive for a long time.
     let leader_vote = Vote::new_committed(2, b.id);
-    let entry = LogId::new(CommittedLeaderId::new(2, b.id), 1);
+    let entry = log_id(2, b.id, 1);
     let mut response = local.clone();
     response.position.vote = leader_vote;
     response.position.last = Some(entry);

@@ -1,4 +1,4 @@
-use openraft::CommittedLeaderId;
+use openraft::rt::WatchReceiver as _;
 
 use crate::config::StoreConfig;
 use crate::disk::encryption::StoreKeys;
@@ -6,7 +6,8 @@ use crate::disk::fs::OsDir;
 use crate::env::{OsEnv, StoreEnv};
 use crate::open::{self, OpenedStore};
 use crate::raft::snapshot::SnapshotContents;
-use crate::raft::types::LogId;
+
+use crate::raft::types::log_id;
 
 use super::*;
 
@@ -17,10 +18,9 @@ async fn snapshot(keys: &StoreKeys) -> (tempfile::TempDir, SnapshotIdentity, Vec
     let dir = tempfile::tempdir().unwrap();
     let snapshots = Arc::new(OsDir::new(dir.path()));
     let (snapshots, _) = SnapshotStore::open(snapshots, None, keys.clone()).unwrap();
-    let last = LogId::new(CommittedLeaderId::new(7, 9), 1000);
+    let last = log_id(7, 9, 1000);
     let meta = SnapshotMeta {
         last_log_id: Some(last),
-        snapshot_id: last.to_string(),
         ..SnapshotMeta::default()
     };
     snapshots.save(&meta, &SnapshotContents::default()).unwrap();
@@ -83,7 +83,7 @@ async fn corrupt_chunk_is_resent_and_interrupted_transfer_resumes() {
     while next < bytes.len() {
         next = send(next, 0).await;
     }
-    let applied = opened.raft.metrics().borrow().last_applied;
+    let applied = opened.raft.metrics().borrow_watched().last_applied;
     assert_eq!(applied, file.meta.last_log_id);
     // The leader missed the final response and sends a chunk again.
     assert_eq!(send(0, 0).await, bytes.len());
