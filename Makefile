@@ -71,6 +71,7 @@ make chaos-NAME  run a fault test:
 make bench-NAME  run one benchmark:
   xds            10,000 xDS streams on one zone (TORII_BENCH_STREAMS=n)
   store          the store against etcd $(ETCD_VERSION) (needs Go; TORII_BENCH_ONLY=race)
+  wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
@@ -202,6 +203,7 @@ BEFORE := 2136824b
 
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
+bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json

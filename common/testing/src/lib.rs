@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "test helpers")]
 
 pub mod cli_reference;
+pub mod delay_relay;
 mod prerequisites;
 pub mod proc_stats;
 pub mod reference_page;

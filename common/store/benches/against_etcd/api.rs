@@ -13,6 +13,7 @@ use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
+pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(crate) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 /// Torii only: adds a node and waits until it has caught up. The key is the node's name and the
@@ -44,6 +45,21 @@ pub(crate) struct UnaryResponse {
     pub(crate) version: String,
     #[prost(uint64, tag = 4)]
     pub(crate) leader: u64,
+    #[prost(uint64, tag = 6)]
+    pub(crate) term: u64,
+}
+
+/// A linearizable read of one key.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RangeRequest {
+    #[prost(bytes = "bytes", tag = 1)]
+    pub(crate) key: Bytes,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RangeResponse {
+    #[prost(message, repeated, tag = 2)]
+    pub(crate) kvs: Vec<KeyValue>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -115,6 +131,12 @@ impl Client {
     pub(crate) async fn put(&mut self, key: String, value: Bytes) -> Result<UnaryResponse, Status> {
         let key = key.into();
         self.call(PUT, Put { key, value }).await
+    }
+
+    pub(crate) async fn get(&mut self, key: &str) -> Result<Option<KeyValue>, Status> {
+        let key = key.to_owned().into();
+        let mut response: RangeResponse = self.call(RANGE, RangeRequest { key }).await?;
+        Ok(response.kvs.pop())
     }
 
     pub(crate) async fn add(&mut self, name: &str, address: &str) -> Result<UnaryResponse, Status> {

@@ -8,10 +8,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::api::{Client, UnaryResponse};
+use torii_testing::delay_relay::DelayRelay;
 use torii_testing::proc_stats::{cpu_seconds, resident_mib};
 
 /// Time limit for a cluster to reach an expected state.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+/// Port on which a node behind a relay listens for its peers.
+const RELAYED_PORT: u16 = 2381;
 
 /// The system under test.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +50,8 @@ pub(crate) struct BenchCluster {
     dir: PathBuf,
     nodes: Vec<Option<Child>>,
     voters: usize,
+    /// If not empty, each node's peers reach it through one of these.
+    relays: Vec<DelayRelay>,
 }
 
 impl BenchCluster {
@@ -82,6 +87,15 @@ impl BenchCluster {
 
     /// Starts a new three-node cluster in `dir` and waits for a leader.
     pub(crate) async fn start(system: System, dir: &Path) -> Result<Self, Box<dyn Error>> {
+        Self::start_with_delay(system, dir, None).await
+    }
+
+    /// Like [`BenchCluster::start`], with this round-trip time between the nodes.
+    pub(crate) async fn start_with_delay(
+        system: System,
+        dir: &Path,
+        round_trip: Option<Duration>,
+    ) -> Result<Self, Box<dyn Error>> {
         let dir = dir.join(system.name());
         fs::create_dir_all(&dir)?;
         let mut cluster = Self {
@@ -89,8 +103,15 @@ impl BenchCluster {
             dir,
             nodes: vec![None, None, None],
             voters: 3,
+            relays: Vec::new(),
         };
         for node in 0..cluster.voters {
+            if let Some(round_trip) = round_trip {
+                let listen = cluster.peer_address(node).parse()?;
+                let target = cluster.address(node, RELAYED_PORT).parse()?;
+                let relay = DelayRelay::start(listen, target, round_trip).await?;
+                cluster.relays.push(relay);
+            }
             cluster.start_node(node)?;
         }
         cluster.leader().await?;
@@ -120,7 +141,11 @@ impl BenchCluster {
         command
             .args(["node", &node_name(node)])
             .arg(self.data_dir(node))
-            .args([self.client_address(node), (node >= self.voters).to_string()])
+            .args([
+                self.client_address(node),
+                self.peer_listen_address(node),
+                (node >= self.voters).to_string(),
+            ])
             .args(members.flat_map(|member| [node_name(member), self.peer_address(member)]));
         Ok(command)
     }
@@ -140,7 +165,10 @@ impl BenchCluster {
                 "--data-dir",
             ])
             .arg(self.data_dir(node))
-            .args(["--listen-peer-urls", &peer(node)])
+            .args([
+                "--listen-peer-urls",
+                &format!("http://{}", self.peer_listen_address(node)),
+            ])
             .args(["--initial-advertise-peer-urls", &peer(node)])
             .args(["--listen-client-urls", &client_url])
             .args(["--advertise-client-urls", &client_url])
@@ -154,12 +182,30 @@ impl BenchCluster {
 
     /// Returns the address on which a node serves clients.
     pub(crate) fn client_address(&self, node: usize) -> String {
-        format!("127.0.{}.{}:2379", self.system.subnet(), node + 1)
+        self.address(node, 2379)
     }
 
-    /// Returns the address on which a node serves its peers.
+    /// Returns the address at which a node's peers reach it.
     pub(crate) fn peer_address(&self, node: usize) -> String {
-        format!("127.0.{}.{}:2380", self.system.subnet(), node + 1)
+        self.address(node, 2380)
+    }
+
+    fn peer_listen_address(&self, node: usize) -> String {
+        if node < self.relays.len() {
+            self.address(node, RELAYED_PORT)
+        } else {
+            self.peer_address(node)
+        }
+    }
+
+    fn address(&self, node: usize, port: u16) -> String {
+        format!("127.0.{}.{}:{port}", self.system.subnet(), node + 1)
+    }
+
+    /// Returns the leader's term.
+    pub(crate) async fn term(&self) -> Result<u64, Box<dyn Error>> {
+        let leader = self.leader().await?;
+        Ok(self.client(leader)?.status().await?.term)
     }
 
     pub(crate) fn client(&self, node: usize) -> Result<Client, tonic::transport::Error> {

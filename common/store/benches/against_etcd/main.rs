@@ -8,6 +8,10 @@
 //! `TORII_BENCH_ONLY` selects one part: `race` (the comparison with etcd), `scale` or `failover`.
 //! Lower `TORII_BENCH_ROUNDS` (default 5), `TORII_BENCH_RESOURCES` (100,000) or `TORII_BENCH_KILLS`
 //! (100) for a shorter run.
+//!
+//! `make bench-wan` runs two other parts, which need etcd and write `target/bench/wan.json`: `wan`
+//! and `elections` ([`wan`]). `TORII_BENCH_SECONDS` (4) is the duration of each load, and
+//! `TORII_BENCH_ELECTION_SECONDS` (600) is how long elections are counted.
 
 mod api;
 mod cluster;
@@ -17,6 +21,7 @@ mod node;
 mod race;
 mod results;
 mod scale;
+mod wan;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -40,12 +45,21 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let runtime = tokio::runtime::Runtime::new()?;
     match arguments.as_slice() {
-        [role, name, dir, client_address, join, members @ ..] if role == "node" => {
+        [
+            role,
+            name,
+            dir,
+            client_address,
+            peer_address,
+            join,
+            members @ ..,
+        ] if role == "node" => {
             let members = members.chunks_exact(2);
             runtime.block_on(node::run(node::NodeArgs {
                 name,
                 data_dir: Path::new(dir),
                 client_address,
+                peer_address,
                 members: members
                     .map(|pair| Member::new(&pair[0], &pair[1]))
                     .collect(),
@@ -60,7 +74,8 @@ async fn measure() -> Result<(), Box<dyn Error>> {
     let etcd = std::env::var_os("TORII_ETCD").filter(|path| !path.is_empty());
     let etcd = etcd.map(PathBuf::from);
     let only = std::env::var("TORII_BENCH_ONLY").unwrap_or_default();
-    let selected = |part: &str| only.is_empty() || only == part;
+    let named = |part: &str| only.split(',').any(|named| named == part);
+    let selected = |part: &str| only.is_empty() || named(part);
     // Use the workspace's target directory regardless of the working directory. The system temp
     // directory may be in memory, where fsync is free.
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
@@ -71,6 +86,16 @@ async fn measure() -> Result<(), Box<dyn Error>> {
         "values of {} bytes; both systems wait for fdatasync",
         load::VALUE_BYTES
     );
+    if named("wan") || named("elections") {
+        let etcd = etcd.ok_or("TORII_ETCD is not set: run `make bench-wan`")?;
+        if named("wan") {
+            wan::run(&etcd, temp_dir()?.path(), &mut results).await?;
+        }
+        if named("elections") {
+            wan::count_elections(&etcd, temp_dir()?.path(), &mut results).await?;
+        }
+        return Ok(results.write(&target.join("wan.json"))?);
+    }
     if selected("race") {
         race::run(etcd.as_deref(), temp_dir()?.path(), &mut results).await?;
     }

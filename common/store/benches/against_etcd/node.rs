@@ -19,7 +19,10 @@ use torii_store::{
 };
 use tower::service_fn;
 
-use crate::api::{self, Event, Events, Header, KeyValue, Put, StatusRequest, UnaryResponse};
+use crate::api::{
+    self, Event, Events, Header, KeyValue, Put, RangeRequest, RangeResponse, StatusRequest,
+    UnaryResponse,
+};
 
 const KIND: &str = "MeshGateway";
 const MESH: &str = "default";
@@ -30,6 +33,8 @@ pub(crate) struct NodeArgs<'a> {
     pub(crate) data_dir: &'a Path,
     /// Address to serve client requests on.
     pub(crate) client_address: &'a str,
+    /// Address to serve peers on. It differs from the advertised one behind a relay.
+    pub(crate) peer_address: &'a str,
     /// Names and peer addresses of all nodes, including this one.
     pub(crate) members: Vec<Member>,
     /// Whether the node waits for the leader to add it.
@@ -47,7 +52,7 @@ pub(crate) async fn run(args: NodeArgs<'_>) -> Result<(), Box<dyn Error>> {
     let peers = Server::builder()
         .tcp_nodelay(true)
         .add_service(store.peer_service())
-        .serve(local.address.parse()?);
+        .serve(args.peer_address.parse()?);
     let serving_store = store.clone();
     let client_service = service_fn(move |request| handle_request(serving_store.clone(), request));
     let client_service = Server::builder()
@@ -70,6 +75,10 @@ async fn handle_request(
         api::PUT => {
             let put = service_fn(move |request| put(store.clone(), request));
             Grpc::new(ProstCodec::default()).unary(put, request).await
+        }
+        api::RANGE => {
+            let range = service_fn(move |request| range(store.clone(), request));
+            Grpc::new(ProstCodec::default()).unary(range, request).await
         }
         api::WATCH => {
             let watch = service_fn(move |request| watch(store.clone(), request));
@@ -103,6 +112,7 @@ fn status_response(store: &Store) -> UnaryResponse {
         }),
         version: env!("CARGO_PKG_VERSION").into(),
         leader: members.leader.unwrap_or(0),
+        term: members.term,
     }
 }
 
@@ -135,6 +145,22 @@ async fn put(store: Store, request: Request<Put>) -> Result<Response<UnaryRespon
         header: Some(header),
         ..UnaryResponse::default()
     }))
+}
+
+async fn range(
+    store: Store,
+    request: Request<RangeRequest>,
+) -> Result<Response<RangeResponse>, Status> {
+    let key = request.into_inner().key;
+    let view = store.linearizable().await;
+    let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
+    let resource = view.get(&ResourceKey::new(KIND, MESH, utf8(&key)?));
+    let pair = resource.map(|resource| KeyValue {
+        key,
+        value: resource.spec.clone(),
+    });
+    let kvs = pair.into_iter().collect();
+    Ok(Response::new(RangeResponse { kvs }))
 }
 
 async fn add(store: Store, request: Request<Put>) -> Result<Response<UnaryResponse>, Status> {
