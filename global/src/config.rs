@@ -14,6 +14,7 @@ use serde::Deserialize;
 use torii_auth::tls::{TlsError, check_name};
 use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
+use torii_store::{InvalidRaftTimeouts, RaftTimeouts};
 
 use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
 
@@ -90,6 +91,14 @@ pub struct GlobalFlags {
     /// Maximum age of past revisions, e.g. 720h [default: none]
     #[arg(long, env = "TORII_GLOBAL_HISTORY_AGE", value_name = "DURATION")]
     pub history_age: Option<DurationArg>,
+    /// Interval between Raft heartbeats, which must exceed the round-trip time between nodes. Use
+    /// the same value on all nodes [default: 500ms]
+    #[arg(long, env = "TORII_GLOBAL_HEARTBEAT_INTERVAL", value_name = "DURATION")]
+    pub heartbeat_interval: Option<DurationArg>,
+    /// Time after which a leader without contact to a majority is replaced, at least four heartbeat
+    /// intervals. Use the same value on all nodes [default: 2s]
+    #[arg(long, env = "TORII_GLOBAL_ELECTION_TIMEOUT", value_name = "DURATION")]
+    pub election_timeout: Option<DurationArg>,
     /// Also serve the REST API without TLS on 127.0.0.1:5681. Requests still need a token [default:
     /// false]
     #[arg(
@@ -151,6 +160,8 @@ pub struct GlobalConfig {
     pub diagnostics_address: Option<IpAddr>,
     /// Retention limits for past revisions.
     pub history: HistoryLimits,
+    /// Raft heartbeat interval and election timeout.
+    pub raft_timeouts: RaftTimeouts,
     /// Whether to serve plain HTTP on loopback.
     pub http: bool,
     /// Zones that may connect without a token.
@@ -192,6 +203,9 @@ pub enum GlobalConfigError {
     /// Invalid `--kds-unauthenticated-zone` value.
     #[error("--kds-unauthenticated-zone: {0}")]
     Unauthenticated(#[from] UnauthenticatedZoneError),
+    /// Invalid `--heartbeat-interval` or `--election-timeout` value.
+    #[error("--heartbeat-interval and --election-timeout: {0}")]
+    Timeouts(#[from] InvalidRaftTimeouts),
     /// Invalid `--san` value.
     #[error("--san: {0}")]
     San(#[from] TlsError),
@@ -221,8 +235,16 @@ impl GlobalFlags {
             bytes: size.map(|size| size.saturating_mul(1 << 20)),
             age: self.history_age.or(file.history_age).map(|age| age.0),
         };
+        let heartbeat = self.heartbeat_interval.or(file.heartbeat_interval);
+        let election = self.election_timeout.or(file.election_timeout);
+        let defaults = RaftTimeouts::default();
+        let raft_timeouts = RaftTimeouts::new(
+            heartbeat.map_or(defaults.heartbeat(), |interval| interval.0),
+            election.map_or(defaults.election(), |timeout| timeout.0),
+        )?;
         Ok(GlobalConfig {
             history,
+            raft_timeouts,
             dir,
             join: self.join.or(file.join),
             token_file: self.token_file.or(file.token_file),
@@ -289,6 +311,20 @@ mod tests {
             ..GlobalFlags::default()
         };
         assert!(flags.resolve().unwrap().history.age.is_some());
+    }
+
+    #[test]
+    fn heartbeat_interval_must_fit_the_election_timeout() {
+        let flags = GlobalFlags {
+            heartbeat_interval: Some("1s".parse().unwrap()),
+            data_dir: Some("data".into()),
+            ..GlobalFlags::default()
+        };
+        let error = flags.resolve().unwrap_err().to_string();
+        assert!(
+            error.contains("--election-timeout") && error.contains("between 4s"),
+            "{error}"
+        );
     }
 
     /// An invalid SAN would make every certificate renewal fail, and the node would lose contact

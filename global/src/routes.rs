@@ -39,6 +39,7 @@ use crate::restore;
 use crate::status::gossip::SharedStatus;
 use crate::status::out_of_scope;
 use crate::status::propagation::propagation_status;
+use crate::status::raft::{raft_timing, read_problem};
 use crate::zones;
 
 /// Default and maximum duration of a propagation stream.
@@ -240,10 +241,16 @@ impl GlobalRouteState {
     /// Returns the problems of the cluster's nodes. They are always part of the status, so that
     /// monitoring picks them up.
     async fn node_problems(&self) -> Vec<document::ReportedProblem> {
-        let inconsistent = self.store.inconsistent_nodes().await;
-        // A missing leader is already reported through the consistency check above.
-        let unreachable = self.store.unreachable_voters().await.unwrap_or_default();
-        to_node_problems(inconsistent, &unreachable)
+        let (inconsistent, unreachable, reads) = tokio::join!(
+            self.store.inconsistent_nodes(),
+            self.store.unreachable_voters(),
+            read_problem(&self.store)
+        );
+        // A missing leader is reported once, through the consistency check.
+        let reads = reads.filter(|_| inconsistent.is_ok());
+        let mut problems = to_node_problems(inconsistent, &unreachable.unwrap_or_default());
+        problems.extend(reads);
+        problems
     }
 
     /// Collects the expiring credentials of the caller, the cluster, the zones and the meshes.
@@ -352,6 +359,7 @@ impl GlobalRouteState {
             epoch: view.epoch(),
             revision: view.revision().0,
             nodes,
+            raft: Some(raft_timing(&self.store)),
             zones,
             warnings,
             problems,

@@ -6,3 +6,4 @@ pub(crate) mod gossip;
 pub(crate) mod out_of_scope;
 pub(crate) mod peer_watch;
 pub(crate) mod propagation;
+pub(crate) mod raft;

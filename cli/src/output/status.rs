@@ -14,6 +14,7 @@ const UNKNOWN: (&str, Option<TextStyle>) = ("unknown", Some(TextStyle::Warning))
 pub(crate) fn render(status: &Status, color: bool) -> String {
     let mut sections = vec![render_headline(status)];
     sections.push(render_nodes(&status.nodes, color));
+    sections.extend(render_raft(status));
     sections.push(render_zones(&status.zones, color));
     sections.push(render_proxies(&status.zones, color));
     sections.push(render_issues(status, color));
@@ -68,6 +69,22 @@ fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
         ]);
     }
     render_unless_empty(&table)
+}
+
+/// Renders the measurements of a cluster with several nodes.
+fn render_raft(status: &Status) -> Option<String> {
+    let raft = status.raft.as_ref().filter(|_| status.nodes.len() > 1)?;
+    let round_trips = raft.round_trip_ms.iter();
+    let round_trips: Vec<String> = round_trips
+        .map(|(node, millis)| format!("{node} {millis} ms"))
+        .collect();
+    let commit = raft.commit_latency_ms.map(|millis| format!("{millis} ms"));
+    Some(format!(
+        "round-trip time: {}; commit latency: {}; elections: {}\n",
+        or_unknown(&round_trips.join(", ")),
+        or_unknown(&commit.unwrap_or_default()),
+        raft.elections
+    ))
 }
 
 fn render_zones(zones: &[ReportedZone], color: bool) -> String {

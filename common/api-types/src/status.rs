@@ -3,6 +3,7 @@
 
 mod evaluate;
 mod problem;
+mod raft;
 mod scope;
 mod skew;
 mod sync_state;
@@ -20,6 +21,7 @@ use crate::{is_default, known_or_default};
 
 pub use evaluate::proxy_problems;
 pub use problem::{ProblemCategory, ReportedProblem, Severity};
+pub use raft::RaftTiming;
 pub use scope::ResourceScope;
 pub use skew::product_version;
 pub use sync_state::{at_revision, is_in_sync};
@@ -48,6 +50,9 @@ pub struct Status {
     pub revision: u64,
     /// Raft members of the responding control plane's store.
     pub nodes: Vec<ReportedNode>,
+    /// Round-trip times, commit latency and elections. Absent on a zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft: Option<RaftTiming>,
     /// All known zones: those that are connected and those that have a Zone resource.
     pub zones: Vec<ReportedZone>,
     /// Persistent warnings, such as a zone that was admitted without a token.

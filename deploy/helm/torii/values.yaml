@@ -77,6 +77,12 @@ controlPlane:
   # Allows reducing `controlPlane.replicas` in `global` mode. Set it to `true` only after removing the extra nodes with
   # `torii global members remove`. Otherwise the cluster can lose quorum.
   nodesRemoved: false
+  # Interval between the Raft heartbeats of the global control plane, for example `1s`. It must exceed the round-trip
+  # time between its pods. If empty, it is `500ms`. Used in `global` mode.
+  heartbeatInterval: ""
+  # Time after which a global control plane leader without contact to a majority is replaced. It must be at least four
+  # heartbeat intervals. If empty, it is `2s`. Used in `global` mode.
+  electionTimeout: ""
   # Address that the control plane listens on. If empty, the chart uses `::` if the `kubernetes` Service has an IPv6
   # cluster IP and `0.0.0.0` otherwise. Set it for an IPv6 cluster when you render the chart without cluster access, for
   # example with `helm template`.

@@ -25,6 +25,7 @@ use crate::cluster::CA_KEY;
 use crate::init::{CERTIFICATE_VALIDITY, node_sans};
 use crate::node_dir::ClusterMember;
 use crate::peers::{member_list, peer_address};
+use crate::status::raft::raft_timing;
 
 impl Members {
     /// Lists all members with their current replication progress.
@@ -46,6 +47,7 @@ impl Members {
             .copied()
             .max()
             .unwrap_or(local_applied);
+        let mut round_trips = raft_timing(&self.store).round_trip_ms;
         let members = membership
             .nodes
             .iter()
@@ -57,6 +59,7 @@ impl Members {
                 leader: membership.leader == Some(node.id),
                 reachable: applied.is_some(),
                 behind: applied.map(|applied| newest.saturating_sub(applied)),
+                round_trip_ms: round_trips.remove(&node.name),
             });
         let mut members: Vec<MemberInfo> = members.collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));

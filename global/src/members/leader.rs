@@ -17,9 +17,7 @@ use torii_store::{AdminOperation, Member, Membership, Node, Outcome, Proposal};
 use super::api_types::{LEADER_KIND, NODE_KIND};
 use super::credentials::{self, JoinTokenState};
 use super::plan::{self, AddStep};
-use super::rpc::{
-    CHANGE_TIMEOUT, MemberRequest, MemberResponse, MembershipError, PROBE_TIMEOUT, not_a_member,
-};
+use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MemberResponse, MembershipError, not_a_member};
 use super::{Members, to_member};
 use crate::members::peer_authz::PeerCaller;
 use crate::peers::peer_address;
@@ -349,7 +347,9 @@ impl Members {
             entries: 0,
             max_wait: Duration::ZERO,
         };
-        match self.send(node, &rpc, PROBE_TIMEOUT).await {
+        // The probe may need a new connection, which takes three round trips in all.
+        let time_limit = self.store.timing().timeouts.election();
+        match self.send(node, &rpc, time_limit).await {
             Ok(MemberResponse::Applied(applied)) => Some(applied),
             Ok(_) | Err(_) => None,
         }

@@ -18,8 +18,6 @@ use crate::members::peer_authz::PeerCaller;
 
 /// How long a membership change is retried. Shorter than the 30 s timeout of a REST request.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(25);
-/// How long a node may take to respond to a liveness probe.
-pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay before retrying a request to the leader. A membership update ends the delay early.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 

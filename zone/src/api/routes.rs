@@ -287,6 +287,7 @@ impl ZoneRouteState {
             epoch: zone.epoch,
             revision: view.revision().0,
             nodes: Vec::new(),
+            raft: None,
             zones: vec![zone],
             warnings: Vec::new(),
             problems,

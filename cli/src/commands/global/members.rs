@@ -142,7 +142,10 @@ impl Add {
 }
 
 fn render_table(list: &MemberList, color: bool) -> String {
-    let mut output = TextTable::new(&["NAME", "ADDRESS", "ROLE", "REACHABLE", "LAG"], color);
+    let mut output = TextTable::new(
+        &["NAME", "ADDRESS", "ROLE", "REACHABLE", "LAG", "RTT"],
+        color,
+    );
     for member in &list.members {
         let role = match (member.leader, member.voter) {
             (true, _) => "leader",
@@ -155,12 +158,14 @@ fn render_table(list: &MemberList, color: bool) -> String {
             ("no", Some(TextStyle::Bad))
         };
         let lag = member.behind.map(|entries| entries.to_string());
+        let round_trip = member.round_trip_ms.map(|millis| format!("{millis} ms"));
         output.row([
             (member.name.as_str(), None),
             (&member.address, None),
             (role, None),
             reachable,
             (lag.as_deref().unwrap_or("unknown"), None),
+            (round_trip.as_deref().unwrap_or("-"), None),
         ]);
     }
     output.render()

@@ -29,6 +29,7 @@ impl Status {
         };
         let warnings = self.warnings.iter().cloned();
         problems.extend(warnings.map(|warning| control_plane(Severity::Warning, warning)));
+        problems.extend(self.raft.iter().flat_map(|raft| raft.problems(&self.name)));
         for node in &self.nodes {
             if node.reachable == Some(false) {
                 let reason = format!("node {} is unreachable from {}", node.name, self.name);

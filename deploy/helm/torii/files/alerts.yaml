@@ -60,6 +60,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $value }} global control plane nodes have state that differs from the other nodes'
+      - alert: ToriiGlobalNetworkSlow
+        expr: torii_store_peer_round_trip_seconds > ignoring (peer) group_left () 0.8 * torii_store_heartbeat_interval_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The round-trip time to global node {{ $labels.peer }} is too long for the heartbeat interval'
+      - alert: ToriiFrequentElections
+        expr: increase(torii_store_elections_total[15m]) > 4
+        labels: {severity: warning}
+        annotations:
+          summary: 'The global control plane keeps changing its leader'
       - alert: ToriiReconcilerBlocked
         expr: torii_reconciler_blocked > 0
         for: 15m

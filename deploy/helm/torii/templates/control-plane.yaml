@@ -119,6 +119,14 @@ spec:
               value: {{ include "torii.san" . }}
             - name: LISTEN_ADDRESS
               value: {{ $listenAddress | quote }}
+            {{- with $controlPlane.heartbeatInterval }}
+            - name: TORII_GLOBAL_HEARTBEAT_INTERVAL
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with $controlPlane.electionTimeout }}
+            - name: TORII_GLOBAL_ELECTION_TIMEOUT
+              value: {{ . | quote }}
+            {{- end }}
           command: [sh, /scripts/global.sh, {{ $name }}-0]
           ports:
             - { name: api, containerPort: 5682 }
