@@ -6,8 +6,6 @@ from chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, torii
 
 NODES = [f"torii-control-plane-{number}" for number in range(3)]
 MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"
-# Every pod has this context file, including pods that joined an existing cluster.
-CONTEXT_FLAG = "--config-file /data/.local/share/torii/global/kube.yaml"
 
 
 def run(cluster):
@@ -16,6 +14,8 @@ def run(cluster):
     cluster.wait_until("all three global nodes are ready", all_ready)
     # The rotation waits for each pod's `torii-kube` token, and fails unless all of them acknowledge the new CA.
     torii(cluster, "global ca --rotate --timeout 120")
+    for node in NODES:
+        cluster.wait_until(f"the CLI in {node} trusts the new CA", lambda: torii(cluster, "status", pod=node))
     create_mesh(cluster, "before")
 
     pod = cluster.node.pod(SYSTEM_NAMESPACE, NODES[0])
@@ -28,7 +28,7 @@ def run(cluster):
     cluster.wait_until("the first node has a join token", lambda: NODES[0] in join_tokens())
     cluster.wait_until("all nodes are ready again", all_ready)
     # Check the membership, because a node that bootstrapped a new cluster would also be ready.
-    members = lambda: json.loads(torii(cluster, f"global members -o json {CONTEXT_FLAG}"))["members"]
+    members = lambda: json.loads(torii(cluster, "global members -o json"))["members"]
     cluster.wait_until(
         "the first node is one of three voters",
         lambda: [member["voter"] and member["reachable"] for member in members()] == [True] * len(NODES),
@@ -36,7 +36,7 @@ def run(cluster):
     create_mesh(cluster, "after")
     cluster.wait_until(
         "the first node has the meshes from before and after the loss",
-        lambda: {"before", "after"} <= set(torii(cluster, f"get meshes {CONTEXT_FLAG}").split()),
+        lambda: {"before", "after"} <= set(torii(cluster, "get meshes").split()),
     )
 
 

@@ -25,9 +25,9 @@ address=https://${GLOBAL_HOST:-$POD_NAME}:5682
 # Only the node that bootstraps the cluster writes a context for the CLI, so write one for a node that has joined.
 cli_context=$HOME/.config/torii/context.yaml
 if [ ! -e "$cli_context" ]; then
-    until token=$(torii global admin-token --valid-for 87600h); do sleep 1; done
     mkdir -p "${cli_context%/*}"
-    # The node keeps this CA file up to date during a CA rotation.
+    # A token of its own would block a CA rotation until someone ran the CLI in this pod. Both clients read the node's CA
+    # file, so the acknowledgment of `torii-kube` holds for both.
     echo "{ current: global, contexts: { global: { address: '$address', token: $token, caFile: $node_dir/ca.crt } } }" \
         > "$cli_context.new"
     mv -n "$cli_context.new" "$cli_context"
