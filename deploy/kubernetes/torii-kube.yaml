@@ -44,6 +44,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch]
+  # For Services without a selector.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, watch, create, patch]

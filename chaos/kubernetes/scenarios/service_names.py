@@ -3,7 +3,7 @@
 import json
 import pathlib
 
-from chart import MESH, load_balancer_address, start_client
+from chart import MESH, event_reasons, load_balancer_address, start_client
 from clients import curl, http_get
 from network import url_host
 
@@ -67,8 +67,42 @@ def run(cluster):
     cluster.kubectl("delete -f -", permission)
     cluster.wait_until("every name and address responds again", lambda: responses(all_hosts()) == set(PODS))
 
+    check_custom_endpoints(cluster, responses)
+    check_node_port(cluster)
+
     cluster.kubectl("delete pod client -n kuma-demo")
     cluster.kubectl("delete -f -", OBJECTS)
+
+
+def check_custom_endpoints(cluster, responses):
+    """A Service without a selector reaches the pod that its EndpointSlice or its Endpoints object lists."""
+    first, second = (cluster.node.pod("kuma-demo", pod).address for pod in PODS)
+    metadata = {"name": "web-manual", "namespace": "kuma-demo"}
+    ports = [{"name": "http", "port": 8000}]
+    endpoint_slice = {
+        "apiVersion": "discovery.k8s.io/v1",
+        "kind": "EndpointSlice",
+        "metadata": {**metadata, "labels": {"kubernetes.io/service-name": "web-manual"}},
+        "addressType": "IPv6" if ":" in first else "IPv4",
+        "endpoints": [{"addresses": [first]}],
+        "ports": ports,
+    }
+    subsets = [{"addresses": [{"ip": second}], "ports": ports}]
+    endpoints = {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": subsets}
+    for pod, manifest in zip(PODS, (endpoint_slice, endpoints)):
+        cluster.kubectl("apply -f -", json.dumps(manifest))
+        cluster.wait_until(
+            f"a Service reaches the pod in its {manifest['kind']}", lambda: responses(["web-manual"] * 4) == {pod}
+        )
+        cluster.kubectl("delete -f -", json.dumps(manifest))
+
+
+def check_node_port(cluster):
+    """A nodePort is not in the mesh, and the pods report that."""
+    is_reported = lambda: "MeshBypassed" in event_reasons(cluster, PODS[1], "kuma-demo")
+    assert not is_reported()
+    cluster.api.merge_patch("/api/v1/namespaces/kuma-demo/services/web", {"spec": {"type": "NodePort"}})
+    cluster.wait_until("an Event reports the nodePort", is_reported)
 
 
 def policy(kind, source, destinations, fields):

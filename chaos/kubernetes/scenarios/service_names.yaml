@@ -45,3 +45,8 @@ apiVersion: v1
 kind: Service
 metadata: { name: web-any-zone, namespace: kuma-demo }
 spec: { type: ExternalName, externalName: web.kuma-demo.svc.80.mesh }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: web-manual, namespace: kuma-demo }
+spec: { ports: [{ name: http, port: 80, appProtocol: http }] }

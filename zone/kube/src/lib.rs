@@ -20,6 +20,7 @@ mod injection;
 mod join_tokens;
 mod leader_election;
 mod mesh_ca;
+mod permissions;
 mod pods;
 mod proxy;
 mod resource_sync;

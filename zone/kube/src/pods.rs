@@ -1,11 +1,13 @@
 //! Pod controller: creates a Dataplane in the zone for each pod with a sidecar (kubernetes §2).
 //!
-//! The Dataplane is a pure function of the pod, its namespace and the Services that select it. The
-//! controller also reports the addresses of each Service, as a KubernetesService.
+//! The Dataplane is a pure function of the pod, its namespace and the Services that select or list it.
+//! The controller also reports the addresses of each Service, as a KubernetesService.
 
+mod bypass;
 mod cache;
 mod controller;
 mod dataplane;
+mod endpoint_slices;
 mod gc;
 mod inbound;
 mod observed;

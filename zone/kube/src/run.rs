@@ -28,6 +28,7 @@ use crate::ingress_address;
 use crate::injection::InjectionSettings;
 use crate::join_tokens;
 use crate::leader_election::LeaderElector;
+use crate::permissions;
 use crate::pods::{self, PodContext, PodOrigin};
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
 use crate::telemetry;
@@ -131,6 +132,8 @@ impl Replica {
     /// whenever the connection to the control plane fails.
     async fn serve(self, mut elector: LeaderElector, blocker: Blocker) -> Infallible {
         if self.flags.standby {
+            // A standby has no control plane yet, but it can only become a zone.
+            self.check_permissions(true);
             blocker.clear();
         }
         telemetry::set_leader(false);
@@ -139,6 +142,9 @@ impl Replica {
             cluster: cluster_id(&self.client, &self.flags.namespace).await,
         };
         let mut clients = self.connect(&mut elector).await;
+        if !self.flags.standby {
+            self.check_permissions(clients.zone().is_some());
+        }
         let started = self.start_webhook(&clients, origin).await;
         loop {
             // Until the Lease has been read, it is unknown whether there are caches to wait for.
@@ -158,6 +164,13 @@ impl Replica {
             elector.release().await;
             clients = self.connect(&mut elector).await;
         }
+    }
+
+    /// Holds back readiness until the service account has the permissions that it needs.
+    fn check_permissions(&self, runs_proxies: bool) {
+        let hold = ReadinessHold::new(&self.readiness, "permissions");
+        let check = permissions::wait_until_granted(self.client.clone(), runs_proxies, hold);
+        tokio::spawn(check);
     }
 
     async fn connect(&self, elector: &mut LeaderElector) -> ControlPlaneClients {

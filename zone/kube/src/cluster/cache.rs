@@ -60,6 +60,11 @@ impl<K: Resource<DynamicType = ()> + Clone> ObjectCache<K> {
         &self.store
     }
 
+    /// Returns all objects, sorted by namespace and name.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &K> {
+        self.sorted.values().map(Arc::as_ref)
+    }
+
     /// Returns the objects of a namespace, sorted by name.
     pub(crate) fn in_namespace<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a K> {
         self.sorted

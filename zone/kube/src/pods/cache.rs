@@ -1,6 +1,7 @@
-//! Cache of watched Pods, Services and Namespaces, and the mapping from watch events to affected
-//! objects.
+//! Cache of watched Pods, Services, EndpointSlices and Namespaces, and the mapping from watch events
+//! to affected objects.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -11,7 +12,9 @@ use serde_json::Value;
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
+use super::bypass::bypass_warning;
 use super::dataplane::{PodRole, convert_pod};
+use super::endpoint_slices::{SlimSlice, resolve_for_pod};
 use super::observed::{SlimPod, SlimService, StringMap};
 use super::other_pods::OtherPods;
 use super::service_addresses::convert_service;
@@ -25,17 +28,20 @@ use crate::cluster::{
 pub(super) enum CacheEvent {
     Pod(Box<GuardedEvent<SlimPod>>),
     Service(Box<GuardedEvent<SlimService>>),
+    Slice(Box<GuardedEvent<SlimSlice>>),
     /// The Namespace with this name has changed.
     Namespace(String),
 }
 
-/// Reflectors of the pods that may have a proxy, and of all Services and Namespaces.
+/// Reflectors of the pods that may have a proxy, of custom EndpointSlices, and of all Services and
+/// Namespaces.
 pub(super) struct PodCache {
     /// Namespace of the control plane.
     system_namespace: String,
     pods: ObjectCache<SlimPod>,
     other_pods: OtherPods,
     services: ObjectCache<SlimService>,
+    slices: ObjectCache<SlimSlice>,
     namespaces: NamespaceCache,
 }
 
@@ -67,6 +73,7 @@ impl PodCache {
             pods: ObjectCache::default(),
             other_pods: OtherPods::default(),
             services: ObjectCache::default(),
+            slices: ObjectCache::default(),
             namespaces,
         }
     }
@@ -110,6 +117,7 @@ impl PodCache {
                         affected
                             .services
                             .extend(self.services_of(pod.namespace_name(), pod.labels()));
+                        affected.services.extend(self.services_listing(pod));
                     }
                     let is_active = change.after.is_some_and(|pod| !pod.has_terminated());
                     let before = change
@@ -127,7 +135,18 @@ impl PodCache {
                         let pods = self.pods.in_namespace(&id.0);
                         let selected = pods.filter(|pod| service.selects(pod.labels()));
                         affected.pods.extend(selected.map(namespaced_name));
+                        for slice in self.slices_of(&id) {
+                            affected.pods.extend(self.pods_listed_by(slice));
+                        }
                         affected.services.insert(id);
+                    }
+                }
+            }
+            CacheEvent::Slice(event) => {
+                for change in apply_event(&mut self.slices, *event) {
+                    for slice in change.versions() {
+                        affected.pods.extend(self.pods_listed_by(slice));
+                        affected.services.insert(slice.service_id());
                     }
                 }
             }
@@ -140,9 +159,9 @@ impl PodCache {
         affected
     }
 
-    /// Returns `true` once the pods and the Services have been listed.
+    /// Returns `true` once the pods, Services and EndpointSlices have been listed.
     pub(super) fn has_synced(&self) -> bool {
-        self.pods.has_synced() && self.services.has_synced()
+        self.pods.has_synced() && self.services.has_synced() && self.slices.has_synced()
     }
 
     pub(super) fn pod_ids(&self) -> BTreeSet<NamespacedName> {
@@ -169,12 +188,50 @@ impl PodCache {
         services.map(namespaced_name).collect()
     }
 
+    fn slices_of<'a>(&'a self, service: &'a NamespacedName) -> impl Iterator<Item = &'a SlimSlice> {
+        let slices = self.slices.in_namespace(&service.0);
+        slices.filter(move |slice| slice.service_id() == *service)
+    }
+
+    /// Returns the pods in any namespace that a slice lists.
+    fn pods_listed_by<'a>(&'a self, slice: &'a SlimSlice) -> impl Iterator<Item = NamespacedName> {
+        let pods = self.pods.all().filter(|pod| slice.lists(pod));
+        pods.map(namespaced_name)
+    }
+
+    /// Returns the Services in any namespace whose slices list a pod.
+    fn services_listing(&self, pod: &SlimPod) -> BTreeSet<NamespacedName> {
+        let slices = self.slices.all().filter(|slice| slice.lists(pod));
+        slices.map(SlimSlice::service_id).collect()
+    }
+
+    /// Returns the Services in a pod's namespace that select or list it, sorted by name.
+    fn services_for<'a>(&'a self, pod: &'a SlimPod) -> Vec<Cow<'a, SlimService>> {
+        let has_slices = !self.services_listing(pod).is_empty();
+        let services = self.services.in_namespace(pod.namespace_name());
+        let services = services.filter_map(|service| {
+            if service.selects(pod.labels()) {
+                return Some(Cow::Borrowed(service));
+            }
+            let id = has_slices.then(|| namespaced_name(service))?;
+            resolve_for_pod(service, self.slices_of(&id), pod).map(Cow::Owned)
+        });
+        services.collect()
+    }
+
     /// Returns the KubernetesService object of a Service, or `None` if it needs none.
-    pub(super) fn service_addresses(&self, (namespace, name): &NamespacedName) -> Option<Value> {
+    pub(super) fn service_addresses(&self, id: &NamespacedName) -> Option<Value> {
+        let (namespace, name) = id;
         let service = self.service(namespace, name)?;
         let pods = self.pods.in_namespace(namespace);
-        let pods = pods.filter(|pod| !pod.is_not_running() && service.selects(pod.labels()));
-        let pods = pods.map(|pod| pod.has_inbounds().then(|| self.mesh(pod)));
+        let selected = pods.filter(|pod| !pod.is_not_running() && service.selects(pod.labels()));
+        let listed = self.slices_of(id).flat_map(SlimSlice::addresses);
+        let listed = listed.map(|address| {
+            let mut pods = self.pods.in_namespace(namespace);
+            pods.find(|pod| pod.has_address(address))
+        });
+        let pods = selected.map(Some).chain(listed);
+        let pods = pods.map(|pod| Some(self.mesh(pod.filter(|pod| pod.has_inbounds())?)));
         let others = self.other_pods.in_namespace(namespace);
         let others = others.filter(|labels| service.selects(labels));
         convert_service(&service, pods.chain(others.map(|_| None)))
@@ -189,11 +246,17 @@ impl PodCache {
     /// Returns a pod and the result of converting it, or `None` if it does not exist.
     pub(super) fn role(&self, id: &NamespacedName) -> Option<(Arc<SlimPod>, PodRole)> {
         let pod = self.pod(id)?;
-        let services = self.services.in_namespace(&id.0);
-        let services = services.filter(|service| service.selects(pod.labels()));
+        let services = self.services_for(&pod);
         let namespace = self.namespaces.get(&id.0);
-        let role = convert_pod(&pod, namespace.as_deref(), services);
+        let role = convert_pod(&pod, namespace.as_deref(), services.iter().map(Cow::as_ref));
         Some((pod, role))
+    }
+
+    /// Returns a warning if the pod has addresses that bypass the mesh.
+    pub(super) fn bypass_warning(&self, pod: &SlimPod) -> Option<String> {
+        let foreign = self.services_listing(pod).into_iter();
+        let foreign = foreign.filter(|(namespace, _)| namespace != pod.namespace_name());
+        bypass_warning(pod, self.services_for(pod).iter().map(Cow::as_ref), foreign)
     }
 
     pub(super) fn mesh(&self, pod: &SlimPod) -> String {

@@ -17,6 +17,7 @@ use torii_runtime::Readiness;
 
 use super::cache::{AffectedObjects, CacheEvent, PodCache};
 use super::dataplane::PodRole;
+use super::endpoint_slices::CUSTOM_SLICES;
 use super::gc::resource_key;
 use super::observed::SlimPod;
 use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
@@ -72,7 +73,10 @@ pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
     let mut queue = PodQueue::new(CONTROLLER);
     let pods = watch(Api::all(client.clone()), watch_config(), readiness);
     let services = watch(Api::all(client.clone()), watch_config(), readiness);
+    let custom_slices = watch_config().labels(CUSTOM_SLICES);
+    let slices = watch(Api::all(client.clone()), custom_slices, readiness);
     for events in [
+        slices.map(Box::new).map(CacheEvent::Slice).boxed(),
         pods.map(Box::new).map(CacheEvent::Pod).boxed(),
         services.map(Box::new).map(CacheEvent::Service).boxed(),
         (context.namespaces.changes().map(CacheEvent::Namespace)).boxed(),
@@ -135,6 +139,8 @@ struct PodController {
     startup_gc_done: bool,
     /// Last reported problem of each pod.
     problems: BTreeMap<NamespacedName, String>,
+    /// Last reported warning about the addresses of each pod that bypass the mesh.
+    bypasses: BTreeMap<NamespacedName, String>,
     /// UIDs of the pods that have an Event about the current CA error of their mesh.
     without_ca: BTreeSet<Option<String>>,
     tokens: PodTokenIssuer,
@@ -156,6 +162,7 @@ impl PodController {
             synced: false,
             startup_gc_done: false,
             problems: BTreeMap::new(),
+            bypasses: BTreeMap::new(),
             without_ca: BTreeSet::new(),
             tokens: PodTokenIssuer::default(),
             events: context.events.clone(),
@@ -214,6 +221,7 @@ impl PodController {
         self.sync.mark_listed(kind);
         let kind = &Dataplane::DESCRIPTOR;
         for id in pods {
+            self.report_bypass(&id);
             match self.evaluate(&id) {
                 DataplaneAction::Apply(object) => self.sync.upsert(kind, object),
                 DataplaneAction::Keep => {}
@@ -236,6 +244,19 @@ impl PodController {
                 }
                 self.without_ca.insert(pod.metadata.uid.clone());
             }
+        }
+    }
+
+    /// Records an Event when the addresses of a pod that bypass the mesh change.
+    fn report_bypass(&mut self, id: &NamespacedName) {
+        let reported = self.bypasses.remove(id);
+        if let Some(pod) = self.cache.pod(id)
+            && let Some(warning) = self.cache.bypass_warning(&pod)
+        {
+            if reported.as_ref() != Some(&warning) {
+                (self.events).record(&pod.object_ref(&()), true, "MeshBypassed", &warning);
+            }
+            self.bypasses.insert(id.clone(), warning);
         }
     }
 

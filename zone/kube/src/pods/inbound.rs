@@ -61,7 +61,7 @@ pub(super) fn build_inbounds<'a>(
     let (mut inbounds, mut matching, mut warning) = (Vec::new(), Vec::new(), None);
     let mut targeted = BTreeSet::new();
     for service in services {
-        if service.is_external_name() || !service.selects(pod.labels()) {
+        if service.is_external_name() || !(service.lists_pod || service.selects(pod.labels())) {
             continue;
         }
         let ports = service.spec.ports.iter();
@@ -164,7 +164,7 @@ fn container_ports(
 }
 
 /// Returns whether connections to `port` bypass the pod's sidecar.
-fn is_excluded(pod: &SlimPod, port: u32) -> bool {
+pub(super) fn is_excluded(pod: &SlimPod, port: u32) -> bool {
     let list = pod
         .annotations()
         .get("traffic.kuma.io/exclude-inbound-ports");
@@ -191,7 +191,7 @@ fn kube_proxy_warning(service: &SlimService) -> Option<String> {
 }
 
 /// Returns the pod port that a Service port targets, and the container that declares it, if any.
-fn target_port<'a>(
+pub(super) fn target_port<'a>(
     pod: &'a SlimPod,
     port: &SlimServicePort,
 ) -> Option<(u32, Option<&'a SlimContainer>)> {

@@ -2,6 +2,7 @@
 //! that the controller reads.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::{Pod, PodSchedulingGate, Service};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -52,6 +53,8 @@ pub(super) struct SlimContainer {
 pub(super) struct SlimPort {
     pub(super) name: String,
     pub(super) container_port: u32,
+    /// 0 if the port is not published on the node.
+    pub(super) host_port: u32,
     pub(super) protocol: String,
 }
 
@@ -102,6 +105,9 @@ pub(super) struct SlimService {
     pub(super) metadata: ObjectMeta,
     pub(super) spec: SlimServiceSpec,
     pub(super) status: SlimServiceStatus,
+    /// Set on the copy for a pod that an EndpointSlice lists, to which the selector does not apply.
+    #[serde(skip)]
+    pub(super) lists_pod: bool,
 }
 
 /// Status of a Service.
@@ -150,6 +156,7 @@ pub(super) struct SlimServiceSpec {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimServicePort {
+    pub(super) name: String,
     pub(super) port: u32,
     pub(super) protocol: String,
     pub(super) app_protocol: String,
@@ -158,7 +165,9 @@ pub(super) struct SlimServicePort {
 
 /// Deserializes metadata without `managedFields`, and with only the Kuma, Torii and ingress
 /// controller annotations.
-fn slim_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+pub(super) fn slim_metadata<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<ObjectMeta, D::Error> {
     let mut meta = ObjectMeta::deserialize(deserializer)?;
     meta.managed_fields = None;
     let domains = ["kuma.io", "torii.io", "ingress.kubernetes.io"];
@@ -227,6 +236,13 @@ impl SlimPod {
     pub(super) fn has_ipv6(&self) -> bool {
         let mut all = self.status.pod_ips.iter().map(|entry| &entry.ip);
         all.any(|ip| ip.contains(':')) || self.status.pod_ip.contains(':')
+    }
+
+    /// Returns `true` if the pod is running and has this address.
+    pub(super) fn has_address(&self, address: IpAddr) -> bool {
+        let others = self.status.pod_ips.iter().map(|entry| &entry.ip);
+        let mut all = others.chain([&self.status.pod_ip]);
+        !self.has_terminated() && all.any(|ip| ip.parse() == Ok(address))
     }
 
     /// Returns a dual-stack pod's address other than `podIP`.

@@ -13,7 +13,7 @@ use super::observed::{SlimService, is_tcp};
 
 /// Returns the KubernetesService object of a Service, or `None` if kube-proxy keeps routing it.
 ///
-/// `pods` has an item for each running pod that the Service selects: its mesh if it receives traffic
+/// `pods` has an item for each endpoint of the Service: its mesh if it is a pod that receives traffic
 /// through a sidecar, otherwise `None`. A headless Service needs no object, because its names
 /// resolve to pod addresses, which the Dataplanes contain.
 pub(super) fn convert_service(
@@ -22,7 +22,7 @@ pub(super) fn convert_service(
 ) -> Option<Value> {
     let spec = &service.spec;
     // An invalid annotation is reported when the Service's pods are converted.
-    if spec.selector.is_empty() || service.is_external_name() || service.is_ignored() == Ok(true) {
+    if service.is_external_name() || service.is_ignored() == Ok(true) {
         return None;
     }
     let balancers = service.status.load_balancer.ingress.iter();
@@ -52,9 +52,10 @@ pub(super) fn convert_service(
         converted.other_pods += u32::from(mesh.is_none());
         converted.meshes.extend(mesh);
     }
-    // A Service without any pods is kept, because another zone may have its endpoints.
+    // A Service that selects no pods is kept, because another zone may have its endpoints.
+    let may_be_remote = !spec.selector.is_empty() && converted.other_pods == 0;
     let meta = &service.metadata;
-    (!converted.meshes.is_empty() || converted.other_pods == 0).then(|| {
+    (!converted.meshes.is_empty() || may_be_remote).then(|| {
         let labels = json!({ label::ORIGIN: ORIGIN_ZONE });
         json!({
             "metadata": { "name": meta.name, "namespace": meta.namespace, "labels": labels },

@@ -1,4 +1,5 @@
 mod addresses;
+mod endpoint_slices;
 
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;

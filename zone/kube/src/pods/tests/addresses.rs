@@ -5,7 +5,7 @@ use torii_resource::kinds::KubernetesService;
 use super::*;
 use crate::resource_sync::{ClusterOrigin, ConvertedObject};
 
-fn cache_with(service: SlimService) -> PodCache {
+pub(super) fn cache_with(service: SlimService) -> PodCache {
     let mut cache = PodCache::new("system", NamespaceCache::new(futures::stream::empty()).0);
     cache.update(CacheEvent::Service(
         Event::Apply(Guarded(Ok(service))).into(),
@@ -14,7 +14,7 @@ fn cache_with(service: SlimService) -> PodCache {
 }
 
 /// Returns the spec that the zone stores for the Service `shop`.
-fn stored_spec(cache: &PodCache) -> Option<Value> {
+pub(super) fn stored_spec(cache: &PodCache) -> Option<Value> {
     let object = cache.service_addresses(&("sales".to_owned(), "shop".to_owned()))?;
     let origin = ClusterOrigin {
         cluster: "c.pods".to_owned(),
@@ -190,4 +190,44 @@ fn session_affinity_gives_warning() {
         warning.starts_with("Service shop: spec.sessionAffinity"),
         "{warning}"
     );
+}
+
+#[test]
+fn host_port_node_port_and_proxying_balancer_give_warning() {
+    let mut service = shop_service(json!([{ "port": 80, "targetPort": "http" }]));
+    assert_eq!(
+        cache_with(service.clone()).bypass_warning(&pod(|_| {})),
+        None
+    );
+    let published = |annotation: &str, value: &str| {
+        pod(|pod| {
+            pod["spec"]["containers"][0]["ports"][0]["hostPort"] = 8000.into();
+            pod["metadata"]["annotations"][annotation] = value.into();
+        })
+    };
+    "NodePort".clone_into(&mut service.spec.r#type);
+    let cache = cache_with(service.clone());
+    let warning = cache.bypass_warning(&published("other", "")).unwrap();
+    assert!(
+        warning.contains("hostPort 8000, the nodePort of Service shop"),
+        "{warning}"
+    );
+    // These receive plaintext by design.
+    let excluded = published("traffic.kuma.io/exclude-inbound-ports", "8080");
+    assert_eq!(cache.bypass_warning(&excluded), None);
+    assert_eq!(
+        cache.bypass_warning(&published("kuma.io/gateway", "enabled")),
+        None
+    );
+
+    "LoadBalancer".clone_into(&mut service.spec.r#type);
+    for (ingress, bypasses) in [
+        (json!({ "ip": "192.0.2.1" }), false),
+        (json!({ "ip": "192.0.2.1", "ipMode": "Proxy" }), true),
+        (json!({ "hostname": "lb" }), true),
+    ] {
+        service.status.load_balancer.ingress = vec![serde_json::from_value(ingress).unwrap()];
+        let warning = cache_with(service.clone()).bypass_warning(&pod(|_| {}));
+        assert_eq!(warning.is_some(), bypasses);
+    }
 }
