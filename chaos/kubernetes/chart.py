@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 
 import observations
 from clients import http_get
@@ -16,11 +17,20 @@ KUMA_API = "/apis/kuma.io/v1alpha1"
 INSTANCES_PATH = f"{KUMA_API}/namespaces/default/meshgatewayinstances"
 
 
-def install(cluster, *values, action="install", chart=None, registry=PUBLIC):
+def helm_settings(values, registry=PUBLIC):
+    """Returns the arguments that set `values` and the images."""
     images = [f"image.repository={registry}/test/torii", f"dataPlane.image.repository={registry}/test/torii-dp"]
-    settings = [arg for value in [*images, *values] for arg in ("--set", value)]
+    return [arg for value in [*images, *values] for arg in ("--set", value)]
+
+
+def install(cluster, *values, action="install", chart=None, registry=PUBLIC):
+    settings = helm_settings(values, registry)
     chart = chart or REPO_ROOT / "deploy/helm/torii"
     cluster.helm(action, "torii", chart, "--namespace", SYSTEM_NAMESPACE, "--create-namespace", *settings)
+
+
+def code_blocks(page, language):
+    return re.findall(rf"(?ms)^```{language}\n(.*?)^```$", (REPO_ROOT / page).read_text())
 
 
 def remove_installation(cluster):
@@ -75,6 +85,11 @@ def torii(cluster, arguments, container="global", pod="torii-control-plane-0"):
 
 def install_standalone(cluster, *values, **options):
     install(cluster, "mode=standalone", *values, **options)
+    start_gateway(cluster)
+
+
+def start_gateway(cluster):
+    """Applies the shared objects to a new installation, and waits until the gateway reaches the backend."""
     cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
     apply_when_available(cluster, f"{MESH}---\n{OBJECTS}")
     cluster.wait_until("the gateway responds", lambda: http_get(gateway_address(cluster)) == "first")

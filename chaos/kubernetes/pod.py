@@ -13,7 +13,6 @@ class Pod:
         self.name, self.namespace = self.meta["name"], self.meta["namespace"]
         self.status, self.address = resource["status"], resource["status"].get("podIP")
         self.containers = [Container(self, container["name"]) for container in self.spec["containers"]]
-        self.volumes = node.dir / "lib/kubelet/pods" / self.meta["uid"] / "volumes"
 
     def container(self, name):
         return Container(self, name)

@@ -1,6 +1,7 @@
-"""Installs a global control plane and two zones, each in its own cluster, as docs/install/kubernetes.md describes."""
+"""Installs a global control plane and two zones, each in its own cluster, with the commands in docs/install/kubernetes.md."""
 
 import collections
+import shlex
 
 from chart import (
     APPLICATION,
@@ -10,13 +11,14 @@ from chart import (
     ROUTE,
     SYSTEM_NAMESPACE,
     apply_when_available,
+    code_blocks,
     gateway_address,
-    install,
+    helm_settings,
     is_pod_ready,
-    load_balancer_address,
     torii,
 )
 from clients import http_get
+from cluster import REPO_ROOT
 from network import DualStackNetwork
 
 PODS = [f"torii-control-plane-{number}" for number in range(3)]
@@ -28,14 +30,12 @@ def install_zones(clusters, replicated):
     """With `replicated`, the global control plane has three nodes and each zone has a standby."""
     global_pods, zone_pods = (PODS, PODS[:2]) if replicated else (PODS[:1], PODS[:1])
     global_cluster = clusters.start(network_type=DualStackNetwork)
-    install(global_cluster, "mode=global", f"controlPlane.replicas={len(global_pods)}")
+    run_script(global_cluster, documented("mode=global"), f"controlPlane.replicas={len(global_pods)}")
     east, west = clusters.start(network_type=DualStackNetwork), clusters.start()
-    global_cluster.wait_until(
-        "the global nodes are ready", lambda: all(is_pod_ready(global_cluster, pod) for pod in global_pods)
-    )
     for pod in global_pods:
-        global_cluster.wait_until(f"the CLI works in {pod}", lambda: torii(global_cluster, "status", pod=pod))
-    global_address = load_balancer_address(global_cluster, SYSTEM_NAMESPACE, "torii-global-zone-sync")
+        status = documented("-c global -- torii status").replace(PODS[0], pod)
+        run_script(global_cluster, status)
+    global_address = run_script(global_cluster, documented("GLOBAL=") + 'echo "$GLOBAL"').strip()
     apply_when_available(global_cluster, "---\n".join([MESH, GATEWAY, ROUTE]))
     for zone, name in ((east, "east"), (west, "west")):
         install_zone(global_cluster, zone, name, global_address, len(zone_pods))
@@ -50,6 +50,7 @@ def install_zones(clusters, replicated):
                 and all(is_available(zone, kind) == "True" for kind in ("ingress", "egress"))
             ),
         )
+    run_script(east, documented("-c zone -- torii status"))
     apply_when_available(west, "---\n".join(APPLICATION))
     apply_when_available(east, INSTANCE)
     east.wait_until("a gateway reaches a backend in the other zone", lambda: http_get(gateway_address(east)) == "first")
@@ -58,27 +59,32 @@ def install_zones(clusters, replicated):
 
 def install_zone(global_cluster, zone, name, global_address, replicas):
     """Installs a zone control plane with an ingress and an egress, and connects it to the global control plane."""
-    zone.kubectl(f"create namespace {SYSTEM_NAMESPACE}")
-    secrets = {"global": ("ca.crt", torii(global_cluster, "global ca --bundle"))}
-    for scope in ("cp", "ingress", "egress"):
-        token = torii(global_cluster, f"generate zone-token --zone {name} --scope {scope} --valid-for 8760h")
-        secrets[scope] = ("token", token)
-    for secret, (key, value) in secrets.items():
-        zone.kubectl(["create", "secret", "generic", secret, "-n", SYSTEM_NAMESPACE, f"--from-literal={key}={value}"])
-    install(
+    run_script(global_cluster, documented("global ca --bundle").replace("east", name))
+    token = torii(global_cluster, f"generate zone-token --zone {name} --scope egress")
+    run_script(
         zone,
-        "mode=zone",
-        f"controlPlane.zone={name}",
-        f"controlPlane.kdsGlobalAddress=grpcs://{global_address}:5685",
-        "controlPlane.zoneToken.secretName=cp",
-        "controlPlane.tls.kdsZoneClient.secretName=global",
-        f"controlPlane.replicas={replicas}",
-        *(
-            f"{kind}.{value}"
-            for kind in ("ingress", "egress")
-            for value in ("enabled=true", f"tokenSecretName={kind}", f"replicas={replicas}")
-        ),
+        f"GLOBAL={global_address}\n" + documented("mode=zone").replace("east", name),
+        "egress.enabled=true",
+        "egress.tokenSecretName=egress-token",
+        *(f"{kind}.replicas={replicas}" for kind in ("controlPlane", "ingress", "egress")),
     )
+    zone.kubectl(f"create secret generic egress-token -n {SYSTEM_NAMESPACE} --from-literal=token={token}")
+
+
+def documented(text):
+    """Returns the only block of commands on the installation page that contains `text`."""
+    (block,) = (block for block in code_blocks("docs/install/kubernetes.md", "sh") if text in block)
+    return block
+
+
+def run_script(cluster, script, *values):
+    """Runs `script` in a directory that all clusters share, and adds the images and `values` to its `helm` commands."""
+    prelude = f"""
+        cd {cluster.shared.dir}
+        ln -sfn {REPO_ROOT}/deploy deploy
+        helm() {{ command helm "$@" {shlex.join(helm_settings(values))}; }}
+    """
+    return cluster.run_command(["bash", "-euc", prelude + script]).stdout
 
 
 def leaders(zone):

@@ -1,5 +1,6 @@
 """A HorizontalPodAutoscaler scales a gateway, and the controller does not revert the replica count."""
 
+import contextlib
 import json
 import threading
 
@@ -41,13 +42,15 @@ class ReplicaRecorder(threading.Thread):
 
     def run(self):
         path = "/apis/apps/v1/namespaces/default/deployments"
-        for event in self.api.watch(path, self.version):
-            deployment = event["object"]
-            if (
-                deployment["metadata"].get("name") == "edge-gateway"
-                and deployment["spec"]["replicas"] != self.history[-1]
-            ):
-                self.history.append(deployment["spec"]["replicas"])
+        # The thread outlives the scenario, and ends when the watch is idle for minutes.
+        with contextlib.suppress(TimeoutError):
+            for event in self.api.watch(path, self.version):
+                deployment = event["object"]
+                if (
+                    deployment["metadata"].get("name") == "edge-gateway"
+                    and deployment["spec"]["replicas"] != self.history[-1]
+                ):
+                    self.history.append(deployment["spec"]["replicas"])
 
 
 def run(cluster):

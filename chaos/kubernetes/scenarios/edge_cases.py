@@ -212,7 +212,8 @@ def check_dataplane_object(cluster):
 def check_global_outage(cluster):
     """While the global control plane cannot start, its pod is not ready, but the zone serves even after a restart."""
     control_plane = cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD)
-    chmod_config = lambda mode: control_plane.container("global").exec(
+    # All containers share the volume, and this one keeps running.
+    chmod_config = lambda mode: control_plane.container("kube").exec(
         ["chmod", mode, f"{DATA_DIR}/global/node/cluster.yaml"]
     )
     chmod_config("u-r")
@@ -289,8 +290,15 @@ def torii_in_zone(cluster, arguments):
 
 def signing_key_serial(pod):
     """Returns the serial number of the key that signed the token in the pod's Secret volume."""
-    (volume,) = (volume for volume in pod.spec["volumes"] if "secret" in volume)
-    header = (pod.volumes / "kubernetes.io~secret" / volume["name"] / "token").read_text().partition(".")[0]
+    (volume,) = (volume["name"] for volume in pod.spec["volumes"] if "secret" in volume)
+    # The volume is a tmpfs, which is not mounted outside the node.
+    container, directory = next(
+        (container["name"], mount["mountPath"])
+        for container in pod.spec["containers"] + pod.spec.get("initContainers", [])[::-1]
+        for mount in container["volumeMounts"]
+        if mount["name"] == volume
+    )
+    header = pod.container(container).exec(["cat", f"{directory}/token"]).partition(".")[0]
     return int(json.loads(base64.urlsafe_b64decode(header + "=="))["kid"])
 
 

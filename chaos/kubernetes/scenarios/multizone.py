@@ -1,7 +1,7 @@
 """Gateways and applications reach a service in another cluster through the zone ingress and egress."""
 
 from chart import APPLICATION, MESH, SYSTEM_NAMESPACE, gateway_address, is_rejected, start_client, torii
-from clients import BackgroundTraffic, curl, http_get
+from clients import curl, http_get
 from traefik import TRAEFIK, through_traefik
 from zones import leaders
 
@@ -26,10 +26,12 @@ def run(zones):
     )
     check_force_deleted_egress(west)
 
-    with BackgroundTraffic(gateway_address(east)):
-        global_cluster.kubectl("apply -f -", MESH + "  routing: { zoneEgress: true }\n")
-        east.wait_until("requests pass through the zone egress", lambda: uses_egress(east))
-    assert http_get(gateway_address(east)) == "first"
+    # Requests may fail during this change, because the gateway can apply it before the egress does.
+    global_cluster.kubectl("apply -f -", MESH + "  routing: { zoneEgress: true }\n")
+    east.wait_until(
+        "requests pass through the zone egress",
+        lambda: http_get(gateway_address(east)) == "first" and uses_egress(east),
+    )
     global_cluster.wait_until("the status reports no errors", lambda: torii(global_cluster, "status --check"))
     east.kubectl("delete --wait=false -f -", TRAEFIK)
     east.kubectl("delete --wait=false pod client -n kuma-demo")

@@ -1,8 +1,6 @@
 """The commands of the Kubernetes tutorial work as printed, and so does installing images without a registry."""
 
-import re
-
-from chart import SYSTEM_NAMESPACE, remove_installation
+from chart import SYSTEM_NAMESPACE, code_blocks, remove_installation
 from cluster import ENVOY, REPO_ROOT
 from registry import PUBLIC
 
@@ -31,10 +29,6 @@ def run(cluster):
     print("  the chart's default image names match the loaded images", flush=True)
     cluster.helm("uninstall", "torii", "--namespace", SYSTEM_NAMESPACE)
     remove_installation(cluster)
-
-
-def code_blocks(page, language):
-    return re.findall(rf"(?ms)^```{language}\n(.*?)^```$", (REPO_ROOT / page).read_text())
 
 
 def create_checkout(cluster):

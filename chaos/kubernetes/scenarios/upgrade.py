@@ -1,6 +1,7 @@
 """`helm upgrade` from an older chart loses no concurrent writes and drops no requests.
 
-Both charts run the current binaries, because older ones would have to be compiled.
+Both charts run the current binaries, because older ones would have to be compiled. That also tests an update of only the
+images, which must report the permissions that the older chart lacks.
 """
 
 import json
@@ -10,17 +11,58 @@ import subprocess
 import threading
 
 import observations
-from chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, install, ready_condition, torii
+from chart import (
+    ROUTE,
+    SYSTEM_NAMESPACE,
+    gateway_address,
+    install,
+    is_pod_ready,
+    ready_condition,
+    start_client,
+    start_gateway,
+    torii,
+)
 from clients import BackgroundTraffic, http_get
 from cluster import REPO_ROOT
 
 CHART_DIR = "deploy/helm/torii"
 # The first commit whose chart works in an IPv6-only cluster. The CRDs, Services, scripts and pod have changed since.
 PREVIOUS_COMMIT = "a7eb02daf8ab8822d4b61af652d92abea9c76784"
+CONTROL_PLANE_POD = "torii-control-plane-0"
+# The permissions that the older binaries did not need.
+NEW_PERMISSIONS = """
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: new-permissions }
+rules:
+  - { apiGroups: [events.k8s.io], resources: [events], verbs: [create] }
+  - { apiGroups: [""], resources: [pods], verbs: [patch] }
+  - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: new-permissions }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: new-permissions }
+subjects: [{ kind: ServiceAccount, name: torii-control-plane, namespace: torii-system }]
+"""
+
+
+def install_previous_chart(cluster):
+    chart_dir, is_older = previous_chart(cluster)
+    install(cluster, "mode=standalone", chart=chart_dir)
+    if is_older:
+        missing = "create events.events.k8s.io, patch pods, list endpointslices.discovery.k8s.io"
+        logs = f"logs {CONTROL_PLANE_POD} -n {SYSTEM_NAMESPACE} -c kube"
+        cluster.wait_until(
+            "torii-kube names the missing permissions", lambda: missing in cluster.kubectl(logs, check=False).stdout
+        )
+        assert not is_pod_ready(cluster, CONTROL_PLANE_POD)
+    cluster.kubectl("apply -f -", NEW_PERMISSIONS)
+    start_gateway(cluster)
 
 
 def previous_chart(cluster):
-    """Extracts the chart to upgrade from and returns its directory."""
+    """Extracts the chart to upgrade from. Returns its directory, and whether it is the older chart."""
     chart_dir = cluster.dir / "previous-chart"
     archive = subprocess.run(["git", "-C", REPO_ROOT, "archive", f"{PREVIOUS_COMMIT}:{CHART_DIR}"], capture_output=True)
     if archive.returncode:
@@ -36,7 +78,7 @@ def previous_chart(cluster):
     # There has been no release between the two charts. Lower the version so that the upgrade changes the image tags.
     chart_yaml = chart_dir / "Chart.yaml"
     chart_yaml.write_text(re.sub(r"(?m)^(version|appVersion): .*", r"\1: 0.0.1", chart_yaml.read_text()))
-    return chart_dir
+    return chart_dir, not archive.returncode
 
 
 class RouteWriter(threading.Thread):
@@ -67,6 +109,7 @@ def run(cluster):
     with BackgroundTraffic(gateway_address(cluster)):
         writer.start()
         install(cluster, "mode=standalone", action="upgrade")
+        cluster.kubectl("delete -f -", NEW_PERMISSIONS)
         cluster.wait_until(
             "the new control plane is ready",
             lambda: (
@@ -90,6 +133,8 @@ def run(cluster):
         )
     assert writer.written and not writer.errors, writer.errors[:3]
     cluster.kubectl(["delete", "meshgatewayroutes", *writer.written])
+    start_client(cluster, "kuma-demo")
+    cluster.kubectl("delete pod client -n kuma-demo")
 
 
 def installed_version(cluster):
