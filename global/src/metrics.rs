@@ -8,6 +8,9 @@ use torii_telemetry::metrics::{Description, Type};
 
 const SYNC_DURATION: &str = "torii_kds_sync_duration_seconds";
 const NACKS: &str = "torii_kds_nacks_total";
+const SYNCS_WAITING: &str = "torii_kds_initial_syncs_waiting";
+const SYNCS_RUNNING: &str = "torii_kds_initial_syncs_running";
+const SYNCS_OVERDUE: &str = "torii_kds_initial_syncs_overdue_total";
 const UNAUTHENTICATED_ZONES: &str = "torii_global_unauthenticated_zones";
 
 /// Descriptions of all metrics of this crate.
@@ -23,6 +26,21 @@ const DESCRIPTIONS: &[Description] = &[
         NACKS,
         Type::Counter,
         "Number of KDS responses that a zone rejected (NACKs), by kind.",
+    ),
+    Description::new(
+        SYNCS_WAITING,
+        Type::Gauge,
+        "Number of zone streams that wait for their initial sync to start, by direction.",
+    ),
+    Description::new(
+        SYNCS_RUNNING,
+        Type::Gauge,
+        "Number of initial syncs that count toward this node's concurrency limit, by direction.",
+    ),
+    Description::new(
+        SYNCS_OVERDUE,
+        Type::Counter,
+        "Number of initial syncs that took so long that they stopped counting toward the concurrency limit, by direction.",
     ),
     Description::new(
         UNAUTHENTICATED_ZONES,
@@ -46,6 +64,25 @@ pub(crate) fn record_sync_duration(elapsed: Duration) {
 /// Counts a NACK from a zone for resources of `kind`.
 pub(crate) fn record_nack(kind: &str) {
     metrics::counter!(NACKS, "kind" => kind.to_owned()).increment(1);
+}
+
+/// The metrics of the initial syncs in one direction.
+#[derive(Debug)]
+pub(crate) struct InitialSyncMetrics {
+    pub(crate) waiting: metrics::Gauge,
+    pub(crate) running: metrics::Gauge,
+    pub(crate) overdue: metrics::Counter,
+}
+
+impl InitialSyncMetrics {
+    /// Registers the metrics, which are exported from then on.
+    pub(crate) fn register(direction: &'static str) -> Self {
+        Self {
+            waiting: metrics::gauge!(SYNCS_WAITING, "direction" => direction),
+            running: metrics::gauge!(SYNCS_RUNNING, "direction" => direction),
+            overdue: metrics::counter!(SYNCS_OVERDUE, "direction" => direction),
+        }
+    }
 }
 
 /// Records the number of zone names allowed to connect without a token.

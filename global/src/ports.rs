@@ -125,12 +125,18 @@ impl GlobalPorts {
         }
         let stop = || tasks.shutdown().token();
         let public = peers::public_tls(certificate)?;
+        let kds = ServeOptions {
+            // Every zone in its initial sync fills this buffer.
+            max_send_buffer: 64 << 10,
+            ..ServeOptions::new("kds")
+        };
         let tls = [
-            ("kds", self.kds, Arc::clone(&public), routers.kds),
-            ("api", self.api, public, routers.api),
+            (kds, self.kds, Arc::clone(&public), routers.kds),
+            (ServeOptions::new("api"), self.api, public, routers.api),
         ];
-        for (name, listener, tls, router) in tls {
-            let serving = serve_tls(listener, tls, router, stop(), ServeOptions::new(name));
+        for (options, listener, tls, router) in tls {
+            let name = options.name;
+            let serving = serve_tls(listener, tls, router, stop(), options);
             tasks.spawn(format!("port {name}"), TaskRule::ESSENTIAL, serving);
         }
         self.plain.serve(tasks, routers.diagnostics, routers.http);

@@ -2,7 +2,7 @@
 //! behind `--wait`.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Extension;
 use axum::body::Body;
@@ -192,15 +192,24 @@ async fn watch_propagation(
     Ok(response.into_response())
 }
 
+/// Evaluations of the propagation status that take less than this are repeated without a pause.
+const UNPACED_EVALUATION: Duration = Duration::from_micros(500);
+
 fn propagation_updates(
     global: Arc<GlobalRouteState>,
     revision: u64,
 ) -> impl Stream<Item = Result<Bytes, serde_json::Error>> {
     let changes = global.shared.subscribe();
-    let initial = Some((global, changes, None::<PropagationStatus>));
+    let initial = Some((global, changes, None::<PropagationStatus>, Duration::ZERO));
     futures::stream::unfold(initial, move |state| async move {
-        let (global, mut changes, last_sent) = state?;
+        let (global, mut changes, last_sent, mut cost) = state?;
         loop {
+            // Every zone's report triggers an evaluation of all zones. Pausing in proportion to its
+            // cost keeps a large fleet from spending its time here instead of on the change.
+            if cost > UNPACED_EVALUATION {
+                tokio::time::sleep(cost * 3).await;
+            }
+            let started = Instant::now();
             changes.mark_unchanged();
             let epoch = global.store.view().epoch();
             let current = propagation_status(revision, epoch, global.zones());
@@ -212,9 +221,10 @@ fn propagation_updates(
             if settled || last_sent.as_ref() != Some(&current) {
                 let line = json_line(&current);
                 let last = settled || line.is_err();
-                let next = (!last).then_some((global, changes, Some(current)));
+                let next = (!last).then_some((global, changes, Some(current), started.elapsed()));
                 return Some((line, next));
             }
+            cost = started.elapsed();
             // No update is sent when the wait for a disconnected proxy expires, so wake up at that
             // time.
             let wait = remaining.unwrap_or(MAX_WAIT);

@@ -327,8 +327,9 @@ fn kds_server_state(
         server_info: Arc::new(server_info.clone()),
         allowlist: Arc::new(config.unauthenticated_zones.clone()),
         trusted_zones: config.trusted_zones.as_slice().into(),
-        encoder: zones::Encoder::default(),
+        encoder: zones::Encoder::new(queries.store.clone()),
         registry: zones::ZoneRegistry::default(),
+        sync_limits: Arc::default(),
         query_streams: queries.streams.clone(),
         stop: shutdown.token(),
     }

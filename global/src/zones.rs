@@ -21,6 +21,8 @@ mod session;
 mod state;
 mod status_stream;
 mod strip_keys;
+mod sync_limit;
+mod sync_service;
 mod zone_to_global;
 mod zone_type;
 mod zone_view;

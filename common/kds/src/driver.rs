@@ -158,6 +158,7 @@ where
     S: Stream<Item = Result<DeltaDiscoveryRequest, Status>> + Unpin,
 {
     let mut timers = Timers::default();
+    let mut is_synced = false;
     loop {
         let event = tokio::select! {
             request = requests.next() => match request {
@@ -187,6 +188,10 @@ where
                 }
                 other => notify(other),
             }
+        }
+        if !is_synced && sender.is_synced() {
+            is_synced = true;
+            notify(sender::SenderAction::Synced);
         }
         timers.update(&sender);
     }

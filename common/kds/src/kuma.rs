@@ -2,13 +2,11 @@
 //! and the state machines' types (kds §1.3-§1.6, §2).
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use prost::Message as _;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
 use torii_proto::envoy::config::core::v3::{ControlPlane, Node};
-use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::google::rpc::Status as RpcStatus;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as WireResource,
@@ -18,7 +16,6 @@ use torii_resource::format::any::{WRAPPER_TYPE_URL, from_kuma_resource};
 use torii_resource::{KindName, Resource, Stamp, registry};
 
 use crate::key::WireKey;
-use crate::scope::SyncEntry;
 use crate::version::PROGRESS;
 use crate::{receiver, sender};
 
@@ -245,7 +242,11 @@ pub fn encode_response(
             .as_ref()
             .map(ToString::to_string)
             .unwrap_or_default(),
-        resources: response.entries.iter().map(encode_resource).collect(),
+        resources: response
+            .entries
+            .iter()
+            .map(|entry| entry.to_wire())
+            .collect(),
         type_url: response.type_name.to_string(),
         removed_resources: response.removed.iter().map(ToString::to_string).collect(),
         nonce: response.nonce.clone(),
@@ -253,18 +254,6 @@ pub fn encode_response(
             identifier: identifier.to_owned(),
         }),
         ..DeltaDiscoveryResponse::default()
-    }
-}
-
-fn encode_resource(entry: &Arc<SyncEntry>) -> WireResource {
-    WireResource {
-        name: entry.key.to_string(),
-        version: entry.version.to_string(),
-        resource: Some(Any {
-            type_url: WRAPPER_TYPE_URL.to_owned(),
-            value: entry.body().into(),
-        }),
-        ..WireResource::default()
     }
 }
 

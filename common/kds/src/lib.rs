@@ -8,12 +8,14 @@
 //!   form.
 //! - [`services`] provides the service information that Kuma zones need.
 //! - [`kuma`] converts between the state machines' types and Kuma's messages.
+//! - [`frames`] writes responses from bytes that all streams share.
 //! - [`driver`] runs a state machine over a tonic stream.
 //!
 //! Servers, clients and stores live in other crates.
 
 pub mod driver;
 pub mod fencing;
+pub mod frames;
 pub mod key;
 pub mod kuma;
 pub mod receiver;

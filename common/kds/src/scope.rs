@@ -20,6 +20,7 @@ use torii_resource::meta::label;
 use torii_resource::{Descriptor, KindName, Resource, ResourceKey, Scope as KindScope, registry};
 
 use crate::key::WireKey;
+use crate::sender::EntrySet;
 use torii_resource::name::hashed;
 
 mod entry;
@@ -210,7 +211,7 @@ impl SyncScope {
     pub fn snapshot<'a>(
         &self,
         resources: impl IntoIterator<Item = &'a Arc<Resource>>,
-    ) -> BTreeMap<KindName, Vec<Arc<SyncEntry>>> {
+    ) -> BTreeMap<KindName, EntrySet> {
         let mut snapshot: BTreeMap<KindName, Vec<Arc<SyncEntry>>> = BTreeMap::new();
         for resource in resources {
             if let Some(entry) = self.entry_from_stored(resource) {
@@ -220,7 +221,10 @@ impl SyncScope {
                     .push(Arc::new(entry));
             }
         }
-        snapshot
+        let types = snapshot.into_iter();
+        types
+            .map(|(kind, entries)| (kind, entries.into_iter().collect()))
+            .collect()
     }
 
     fn variant(&self) -> Variant {

@@ -28,11 +28,13 @@ use crate::key::WireKey;
 use crate::scope::{Changes, SyncEntry};
 use crate::version::Checkpoint;
 
+mod entry_set;
 mod state_machine;
 #[cfg(test)]
 mod tests;
 mod type_state;
 
+pub use entry_set::{EntrySet, HiddenEntries};
 pub use state_machine::Sender;
 
 /// Message size limits, in bytes.
@@ -100,7 +102,7 @@ pub struct FullSnapshot {
     /// The checkpoint at which the snapshot was taken.
     pub checkpoint: Checkpoint,
     /// Entries by type.
-    pub types: BTreeMap<KindName, Vec<Arc<SyncEntry>>>,
+    pub types: BTreeMap<KindName, EntrySet>,
     /// The types whose entries are known to be complete, or `None` for all types. An empty snapshot
     /// of any other type is not sent, because the peer would remove resources that it received from
     /// elsewhere.
@@ -115,6 +117,9 @@ pub struct PeerChanges {
     pub checkpoint: Checkpoint,
     /// Changes by type. Can be empty.
     pub types: BTreeMap<KindName, Changes>,
+    /// The result of the changes, for the types where other streams share it. The sender adopts
+    /// these sets. It applies the changes of other types to its own set, which then becomes a copy.
+    pub shared: BTreeMap<KindName, EntrySet>,
 }
 
 /// An input to the sender.
@@ -205,6 +210,8 @@ pub enum SenderAction {
     /// Report that a response exceeds the size limit. The type is not sent until it shrinks. Other
     /// types are unaffected.
     TooLarge(ResponseTooLarge),
+    /// The initial sync is over ([`Sender::is_synced`]). The driver reports this once.
+    Synced,
 }
 
 /// A NACKed response, for status and metrics.

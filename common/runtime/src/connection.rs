@@ -63,6 +63,7 @@ pub(crate) async fn serve<S>(
             .keep_alive_interval(options.keepalive_interval)
             .keep_alive_timeout(options.keepalive_timeout)
             .max_concurrent_streams(options.max_streams)
+            .max_send_buf_size(options.max_send_buffer)
             .initial_stream_window_size(options.window_sizes.0)
             .initial_connection_window_size(options.window_sizes.1);
         let connection = pin!(builder.serve_connection(io, service));

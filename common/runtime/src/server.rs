@@ -58,6 +58,8 @@ pub struct ServeOptions {
     pub max_streams: u32,
     /// Initial HTTP/2 flow control windows in bytes: per stream and per connection.
     pub window_sizes: (u32, u32),
+    /// Bytes of a response that each HTTP/2 stream buffers while the socket is full.
+    pub max_send_buffer: usize,
     /// Maximum number of concurrent connections. Further clients wait in the listen backlog.
     pub max_connections: usize,
     /// Maximum number of concurrent unauthenticated connections (see
@@ -73,8 +75,8 @@ impl ServeOptions {
     /// Returns the defaults:
     ///
     /// - Timeouts: 10 s for the handshake, 5 s for a request head, 5 s to drain.
-    /// - HTTP/2: a ping every 15 s with a 15 s timeout, 100 streams, and windows of 256 KiB per
-    ///   stream and 1 MiB per connection.
+    /// - HTTP/2: a ping every 15 s with a 15 s timeout, 100 streams, windows of 256 KiB per stream
+    ///   and 1 MiB per connection, and a send buffer of 400 KiB.
     /// - Connections: 10,000, of which 512 may be unauthenticated, for up to 30 s. Both limits
     ///   shrink if the open file limit is low.
     pub fn new(name: &'static str) -> Self {
@@ -86,6 +88,7 @@ impl ServeOptions {
             keepalive_timeout: Duration::from_secs(15),
             max_streams: 100,
             window_sizes: (256 << 10, 1 << 20),
+            max_send_buffer: 400 << 10,
             max_connections: fd_limit::max_connections(),
             max_unauthenticated: fd_limit::max_unauthenticated(),
             authn_timeout: Duration::from_secs(30),

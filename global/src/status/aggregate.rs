@@ -76,6 +76,8 @@ pub(crate) struct StatusAggregate {
     local: BTreeMap<String, LocalZone>,
     /// Incremented on every change to `local`.
     change_counter: u64,
+    /// The zones in `local` by `changed_at`, so that finding the changes does not visit every zone.
+    by_change: BTreeMap<u64, String>,
     remote: BTreeMap<String, BTreeMap<String, ZoneState>>,
     /// Whether the status stream from each peer is currently up.
     peer_connected: BTreeMap<String, bool>,
@@ -269,10 +271,8 @@ impl StatusAggregate {
     /// Returns the current change counter and the local zones that changed after `counter`. A
     /// `counter` of 0 selects all of them.
     pub(crate) fn local_changes_since(&self, counter: u64) -> (u64, Vec<ZoneState>) {
-        let changed = self
-            .local
-            .values()
-            .filter(|local| local.changed_at > counter);
+        let changed = self.by_change.range(counter.saturating_add(1)..);
+        let changed = changed.filter_map(|(_, zone)| self.local.get(zone));
         (
             self.change_counter,
             changed.map(LocalZone::to_zone_state).collect(),
@@ -341,6 +341,8 @@ impl StatusAggregate {
     fn zone_mut(&mut self, zone: &str) -> &mut LocalZone {
         self.change_counter += 1;
         let local = self.local.entry(zone.to_owned()).or_default();
+        self.by_change.remove(&local.changed_at);
+        self.by_change.insert(self.change_counter, zone.to_owned());
         local.changed_at = self.change_counter;
         zone.clone_into(&mut local.state.zone);
         local

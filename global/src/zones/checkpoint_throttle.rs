@@ -84,6 +84,7 @@ mod tests {
         PeerChanges {
             checkpoint: format!("a/1/{revision}").parse().unwrap(),
             types: BTreeMap::from([(KindName::new("MeshGateway"), changes)]),
+            shared: BTreeMap::new(),
         }
     }
 

@@ -1,83 +1,179 @@
-//! Encodes resources once per protocol variant and shares the result among all zones (kds §10.2
-//! P12).
+//! Encodes each revision of a resource once per protocol variant, and shares the result among all
+//! zones (kds §10.2 P12).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use torii_api::resources::system_change;
 use torii_auth::keys::SigningKey;
-use torii_kds::scope::Changes;
-use torii_kds::scope::{SyncScope, Variant};
-use torii_kds::sender::{FullSnapshot, PeerChanges};
-use torii_kds::{Checkpoint, SyncEntry};
+use torii_kds::Checkpoint;
+use torii_kds::scope::{Changes, SyncScope, Variant};
+use torii_kds::sender::{EntrySet, FullSnapshot, PeerChanges};
+use torii_resource::digest::Digest;
 use torii_resource::registry::KINDS;
 use torii_resource::{KindName, Revision};
-use torii_store::{Batch, View};
+use torii_store::{Batch, Store, StoreEvent, View, Watch};
 
-/// Number of encoded batches to cache, across all variants. Zones that are nearly up to date hit
-/// the cache.
-const MAX_CACHED_BATCHES: usize = 32;
+/// Number of encoded batches to keep for each variant. A stream that is further behind encodes the
+/// batches itself until it has caught up.
+const MAX_CACHED_BATCHES: usize = 256;
 
-type EntriesByKind = BTreeMap<KindName, Vec<Arc<SyncEntry>>>;
+type EntriesByKind = BTreeMap<KindName, EntrySet>;
 type ChangesByKind = BTreeMap<KindName, Changes>;
 
-/// Identifies a snapshot or batch by variant, epoch and revision.
-type CacheKey = (Variant, u64, Revision);
-
 /// A caching encoder. Clones share the same cache.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Encoder(Arc<EncodeCache>);
-
-/// The caches. Encoding happens under the lock, so concurrent callers wait for the result instead
-/// of repeating the work.
-#[derive(Debug, Default)]
-struct EncodeCache {
-    /// The latest snapshot of each variant.
-    snapshots: Mutex<BTreeMap<Variant, (CacheKey, EntriesByKind)>>,
-    batches: Mutex<VecDeque<(CacheKey, ChangesByKind)>>,
+#[derive(Clone, Debug)]
+pub(crate) struct Encoder {
+    store: Store,
+    variants: Arc<Mutex<BTreeMap<Variant, VariantCache>>>,
 }
 
+/// Encoding happens under this lock, so concurrent callers wait for the result instead of repeating
+/// the work. Empty until the first snapshot.
+type VariantCache = Arc<Mutex<Option<EncodedState>>>;
+
 impl Encoder {
-    /// Returns the full snapshot of `view` for `variant`.
-    pub(crate) fn snapshot(&self, variant: Variant, cluster_id: &str, view: &View) -> FullSnapshot {
-        let cache_key = (variant, view.epoch(), view.revision());
-        let mut snapshots = lock(&self.0.snapshots);
-        let types = match snapshots.get(&variant) {
-            Some((cached, sets)) if *cached == cache_key => sets.clone(),
-            _ => {
-                let sets = scope(variant).snapshot(view.iter());
-                snapshots.insert(variant, (cache_key, sets.clone()));
-                sets
-            }
-        };
-        let checkpoint = checkpoint(cluster_id, view.epoch(), view.revision());
-        FullSnapshot {
-            checkpoint,
-            types,
+    /// Creates an encoder of the resources in `store`.
+    pub(crate) fn new(store: Store) -> Self {
+        Self {
+            store,
+            variants: Arc::default(),
+        }
+    }
+
+    /// Returns this node's current view and its full snapshot for `variant`.
+    pub(crate) fn snapshot(&self, variant: Variant, cluster_id: &str) -> (View, FullSnapshot) {
+        let cache = self.cache(variant);
+        let mut cache = lock(&cache);
+        // Read under the lock, so that the cache is not ahead of the view.
+        let view = self.store.view();
+        if let Some(state) = &mut *cache {
+            state.advance(&self.store, view.revision());
+        }
+        let state = cache.take().filter(|state| state.digest == view.digest());
+        let state = state.unwrap_or_else(|| EncodedState::new(&self.store, scope(variant), &view));
+        let state = cache.insert(state);
+        state.restore_shadowed(&view);
+        let snapshot = FullSnapshot {
+            checkpoint: checkpoint(cluster_id, view.epoch(), view.revision()),
+            types: state.types.clone(),
             // Not needed for a Torii zone, which does its own fencing and where the opaque kinds
             // have no effect.
-            complete: (!variant.is_torii()).then(|| Arc::new(authoritative_kinds(view))),
-        }
+            complete: (!variant.is_torii()).then(|| Arc::new(authoritative_kinds(&view))),
+        };
+        (view, snapshot)
     }
 
     /// Returns the changes in `batch` for `variant`.
     pub(crate) fn changes(&self, variant: Variant, cluster_id: &str, batch: &Batch) -> PeerChanges {
-        let cache_key = (variant, batch.epoch, batch.revision);
-        let mut batches = lock(&self.0.batches);
-        let cached = batches.iter().find(|(cached, _)| *cached == cache_key);
-        let types = match cached {
-            Some((_, types)) => types.clone(),
-            None => {
-                let types = encode_batch(&scope(variant), batch);
-                if batches.len() == MAX_CACHED_BATCHES {
-                    batches.pop_front();
+        let cached = lock(&self.cache(variant)).as_mut().and_then(|state| {
+            state.advance(&self.store, batch.revision);
+            let mut batches = state.batches.iter().rev();
+            let cached = batches.find(|cached| cached.digest == batch.digest)?;
+            Some((cached.changes.clone(), cached.results.clone()))
+        });
+        let (types, shared) =
+            cached.unwrap_or_else(|| (encode_batch(&scope(variant), batch), BTreeMap::new()));
+        PeerChanges {
+            checkpoint: checkpoint(cluster_id, batch.epoch, batch.revision),
+            types,
+            shared,
+        }
+    }
+
+    fn cache(&self, variant: Variant) -> VariantCache {
+        Arc::clone(lock(&self.variants).entry(variant).or_default())
+    }
+}
+
+/// The resources of one revision in one variant's encoding, and the batches that led to it.
+#[derive(Debug)]
+struct EncodedState {
+    scope: SyncScope,
+    revision: Revision,
+    digest: Digest,
+    types: EntriesByKind,
+    /// The batches after `revision`.
+    watch: Watch,
+    batches: VecDeque<EncodedBatch>,
+    /// Kinds with removals since the last snapshot.
+    with_removals: BTreeSet<KindName>,
+}
+
+#[derive(Debug)]
+struct EncodedBatch {
+    revision: Revision,
+    digest: Digest,
+    changes: ChangesByKind,
+    /// All entries of the changed kinds after the batch.
+    results: EntriesByKind,
+}
+
+impl EncodedState {
+    fn new(store: &Store, scope: SyncScope, view: &View) -> Self {
+        Self {
+            types: scope.snapshot(view.iter()),
+            scope,
+            revision: view.revision(),
+            digest: view.digest(),
+            watch: store.watch(view.revision()),
+            batches: VecDeque::new(),
+            with_removals: BTreeSet::new(),
+        }
+    }
+
+    /// Encodes the batches up to `revision`.
+    fn advance(&mut self, store: &Store, revision: Revision) {
+        while self.revision < revision {
+            match self.watch.try_next() {
+                Some(StoreEvent::Batch(batch)) => self.apply(&batch, store.retained_range().0),
+                Some(StoreEvent::Snapshot(view)) => {
+                    *self = Self::new(store, self.scope.clone(), &view);
                 }
-                batches.push_back((cache_key, types.clone()));
-                types
+                None => break,
             }
-        };
-        let checkpoint = checkpoint(cluster_id, batch.epoch, batch.revision);
-        PeerChanges { checkpoint, types }
+        }
+    }
+
+    /// Applies the next batch. Drops the batches up to `compacted`, which no stream can receive any
+    /// more, so that the store's history limit also bounds this cache.
+    fn apply(&mut self, batch: &Batch, compacted: Revision) {
+        let changes = encode_batch(&self.scope, batch);
+        let mut results = BTreeMap::new();
+        for (kind, changes) in &changes {
+            let entries = self.types.entry(kind.clone()).or_default();
+            entries.apply(changes);
+            results.insert(kind.clone(), entries.clone());
+            if !changes.removals.is_empty() {
+                self.with_removals.insert(kind.clone());
+            }
+        }
+        (self.revision, self.digest) = (batch.revision, batch.digest);
+        self.batches.retain(|cached| cached.revision > compacted);
+        if self.batches.len() == MAX_CACHED_BATCHES {
+            self.batches.pop_front();
+        }
+        self.batches.push_back(EncodedBatch {
+            revision: batch.revision,
+            digest: batch.digest,
+            changes,
+            results,
+        });
+    }
+
+    /// Adds the resources of `view` that lost their entry when another resource with the same wire
+    /// key was removed. That happens when a zone's ZoneIngress is stored under a new name.
+    fn restore_shadowed(&mut self, view: &View) {
+        for kind in std::mem::take(&mut self.with_removals) {
+            let resources = view.list(kind.as_str());
+            let entries = self.types.entry(kind).or_default();
+            for resource in resources {
+                let key = self.scope.key(resource);
+                if key.is_some_and(|key| entries.get(&key).is_none()) {
+                    entries.apply(&self.scope.change(None, Some(resource)));
+                }
+            }
+        }
     }
 }
 
@@ -95,7 +191,7 @@ fn authoritative_kinds(view: &View) -> BTreeSet<KindName> {
 }
 
 fn lock<T>(cached: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The cache is consistent after every statement, so lock poisoning can be ignored.
+    // Lock poisoning can be ignored, because nothing that runs under the locks panics.
     cached.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -12,7 +12,7 @@ use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_resource::KindName;
 use torii_runtime::rejection_log::untrusted_message;
 use torii_runtime::{RetrySchedule, clock};
-use torii_store::{StoreEvent, View, sim::failpoint};
+use torii_store::{StoreEvent, sim::failpoint};
 
 use super::authn::{AuthenticatedZone, name_conflict_status};
 use super::checkpoint_throttle::CheckpointThrottle;
@@ -21,6 +21,7 @@ use super::recovery;
 use super::registry::StreamRegistration;
 use super::session::{ensure_zone, is_new_zone, run_until_closed};
 use super::state::KdsServerState;
+use super::sync_limit::SyncSlot;
 use super::zone_type;
 use super::zone_view::ZoneView;
 use crate::cluster::cluster_id;
@@ -91,6 +92,7 @@ async fn run_stream(
         },
     });
     let observer = ActionObserver {
+        slot: SyncSlot::new(&zones.sync_limits.to_zone),
         zones,
         client,
         zone: &client.zone,
@@ -103,6 +105,7 @@ async fn run_stream(
     tokio::select! {
         reason = stream_driver => reason.status(),
         status = forward_store_events(&observer, &peer, events_tx) => status,
+        never = observer.slot.expire(&client.zone) => match never {},
     }
 }
 
@@ -122,8 +125,8 @@ fn describe_connection(
     }
 }
 
-/// Sends a linearizable snapshot to the sender, followed by every later batch (kds §10.2 P1).
-/// Returns only on failure.
+/// Waits for a sync slot. Then sends a linearizable snapshot to the sender, followed by every later
+/// batch (kds §10.2 P1). Returns only on failure.
 async fn forward_store_events(
     observer: &ActionObserver<'_>,
     peer: &KdsPeer,
@@ -131,27 +134,29 @@ async fn forward_store_events(
 ) -> Status {
     let ActionObserver { zones, .. } = observer;
     let variant = peer.variant();
+    observer.slot.acquire().await;
     let newest = if failpoint::is_enabled(failpoint::LAGGING_REPLICA) {
         Ok(zones.store.view())
     } else {
         zones.store.linearizable().await
     };
-    let view = match newest {
-        Ok(view) => view,
+    let cluster_id = match newest.map(|view| cluster_id(&view)) {
+        Ok(Some(cluster_id)) => cluster_id,
+        Ok(None) => {
+            return Status::unavailable("cluster bootstrap has not completed; reconnect later");
+        }
         Err(error) => return Status::unavailable(error.to_string()),
     };
-    let Some(cluster_id) = cluster_id(&view) else {
-        return Status::unavailable("cluster bootstrap has not completed; reconnect later");
-    };
-    let mut watch = zones.store.watch(view.revision());
-    let load = |view: &View| {
-        let zone_view = ZoneView::for_zone(observer.zone, variant, view);
-        let mut snapshot = zones.encoder.snapshot(variant, &cluster_id, view);
+    // The encoder's view is at least as new as the one that was just read.
+    let load = || {
+        let (view, mut snapshot) = zones.encoder.snapshot(variant, &cluster_id);
+        let zone_view = ZoneView::for_zone(observer.zone, variant, &view);
         zone_view.adapt_snapshot(&mut snapshot);
-        (zone_view, SenderEvent::Loaded(snapshot))
+        (view, zone_view, snapshot)
     };
-    let (mut zone_view, mut next) = load(&view);
-    if let (true, SenderEvent::Loaded(snapshot)) = (peer.torii && peer.needs_restore, &mut next) {
+    let (view, mut zone_view, mut snapshot) = load();
+    let mut watch = zones.store.watch(view.revision());
+    if peer.torii && peer.needs_restore {
         let recovered = recovery::recovery_sets(&view, observer.zone);
         for type_name in recovered.keys().cloned() {
             if events_tx
@@ -165,7 +170,7 @@ async fn forward_store_events(
         snapshot.types.extend(recovered);
     }
     drop(view);
-    let mut next = Some(next);
+    let mut next = Some(SenderEvent::Loaded(snapshot));
     let mut throttle = CheckpointThrottle::default();
     loop {
         if let Some(next) = next.take()
@@ -187,32 +192,23 @@ async fn forward_store_events(
         if let Some(reason) = observer.client.name_conflict(&zones.shared) {
             return name_conflict_status(reason);
         }
-        next = match event {
-            Some(StoreEvent::Batch(batch))
-                if zone_view.apply_batch(&batch, &zones.store.view()) =>
-            {
-                observer.latency.record_arrival(batch.revision);
-                let view = zones.store.view();
-                watch = zones.store.watch(view.revision());
-                let snapshot;
-                (zone_view, snapshot) = load(&view);
-                throttle.record_sent();
-                Some(snapshot)
-            }
-            Some(StoreEvent::Batch(batch)) => {
-                observer.latency.record_arrival(batch.revision);
-                let mut changed = zones.encoder.changes(variant, &cluster_id, &batch);
-                zone_view.adapt_changes(&batch, &mut changed);
-                throttle.submit(changed).map(SenderEvent::Changed)
-            }
-            Some(StoreEvent::Snapshot(view)) => {
-                let snapshot;
-                (zone_view, snapshot) = load(&view);
-                throttle.record_sent();
-                Some(snapshot)
-            }
-            None => return Status::unavailable("the store of this global node stopped"),
+        let Some(event) = event else {
+            return Status::unavailable("the store of this global node stopped");
         };
+        if let StoreEvent::Batch(batch) = &event {
+            observer.latency.record_arrival(batch.revision);
+            if !zone_view.apply_batch(batch, &zones.store.view()) {
+                let mut changed = zones.encoder.changes(variant, &cluster_id, batch);
+                zone_view.adapt_changes(batch, &mut changed);
+                next = throttle.submit(changed).map(SenderEvent::Changed);
+                continue;
+            }
+        }
+        let (view, snapshot);
+        (view, zone_view, snapshot) = load();
+        watch = zones.store.watch(view.revision());
+        throttle.record_sent();
+        next = Some(SenderEvent::Loaded(snapshot));
     }
 }
 
@@ -221,6 +217,7 @@ struct ActionObserver<'a> {
     zones: &'a KdsServerState,
     client: &'a AuthenticatedZone,
     zone: &'a str,
+    slot: SyncSlot<'a>,
     latency: SyncLatency,
     retries: RetrySchedule<KindName>,
 }
@@ -230,6 +227,7 @@ impl ActionObserver<'_> {
         let Self { zones, zone, .. } = *self;
         match action {
             SenderAction::Send(_) => {}
+            SenderAction::Synced => self.slot.release(),
             SenderAction::Acknowledged {
                 type_name,
                 checkpoint,

@@ -11,6 +11,7 @@ use prost::Message as _;
 
 use torii_kds::kuma::{ZoneInstanceId, restore_type};
 use torii_kds::scope::SyncOrigin;
+use torii_kds::sender::EntrySet;
 use torii_kds::{SyncEntry, WireKey};
 use torii_resource::KindName;
 use torii_resource::format::any::{set_created, to_kuma_resource};
@@ -36,10 +37,10 @@ pub(super) fn sender_metadata(
 }
 
 /// Returns the zone's own resources, grouped by the KDS type that carries them back.
-pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, Vec<Arc<SyncEntry>>> {
+pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, EntrySet> {
     let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
     if view.metadata_value(&metadata_key(zone)).is_none() {
-        return sets;
+        return BTreeMap::new();
     }
     let origin = SyncOrigin::Zone {
         zone: Arc::from(zone),
@@ -58,5 +59,7 @@ pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, Vec<A
             .or_default()
             .push(Arc::new(entry));
     }
-    sets
+    let sets = sets.into_iter();
+    sets.map(|(kind, entries)| (kind, entries.into_iter().collect()))
+        .collect()
 }

@@ -22,6 +22,12 @@ use super::encode::scope;
 use super::secret_filter::RequiredSecrets;
 use super::strip_keys;
 
+/// Returns whether a zone receives only some resources of `kind` in the meshes that include it, or
+/// receives them in another form.
+pub(super) fn is_filtered_by_need(kind: &KindName) -> bool {
+    [Mesh::DESCRIPTOR.name, Secret::DESCRIPTOR.name].contains(&kind.as_str())
+}
+
 /// The resources that one zone does not receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ExcludedResources {
@@ -91,6 +97,11 @@ impl ExcludedResources {
         let needs_snapshot = needs_snapshot || !stripped.keys().eq(self.stripped.keys());
         self.stripped = stripped;
         needs_snapshot
+    }
+
+    /// Returns the names of the excluded meshes. They change only with a full snapshot.
+    pub(super) fn meshes(&self) -> &BTreeSet<String> {
+        &self.meshes
     }
 
     /// Removes the excluded entries of `kind`, and replaces Meshes with their stripped form where

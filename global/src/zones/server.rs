@@ -14,11 +14,9 @@ use tonic::{Request, Response, Status, Streaming};
 use torii_api::authn::authn_layer::require_authentication;
 use torii_kds::driver;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId};
-use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_server::{
     GlobalKdsService, GlobalKdsServiceServer,
 };
-use torii_proto::kuma::mesh::v1alpha1::sync::server::{KDSSyncService, KDSSyncServiceServer};
 use torii_proto::kuma::mesh::v1alpha1::{
     ClustersRequest, ClustersResponse, StatsRequest, StatsResponse, XdsConfigRequest,
     XdsConfigResponse, ZoneHealthCheckRequest, ZoneHealthCheckResponse,
@@ -33,12 +31,12 @@ use super::authn::{AuthenticatedZone, authorize_kds, name_conflict_status};
 use super::query_stream::{KumaQueryProtocol, QueryProtocol, ToriiQueryProtocol};
 use super::registry::{Direction, StreamRegistration};
 use super::state::KdsServerState;
-use super::{attestation, global_to_zone, query_stream, status_stream, zone_to_global};
+use super::{attestation, query_stream, status_stream, sync_service};
 
 impl KdsServerState {
     /// Returns the zone that the authentication middleware attached to the request, after checking
     /// its permission.
-    fn authorize<T>(request: &Request<T>) -> Result<AuthenticatedZone, Status> {
+    pub(super) fn authorize<T>(request: &Request<T>) -> Result<AuthenticatedZone, Status> {
         let client = request.extensions().get::<AuthenticatedZone>();
         let client =
             client.ok_or_else(|| Status::unauthenticated("request is not authenticated"))?;
@@ -48,7 +46,7 @@ impl KdsServerState {
 
     /// Registers a stream. Fails if a different zone with the same name is connected to this or
     /// another node.
-    fn register_stream(
+    pub(super) fn register_stream(
         &self,
         client: &AuthenticatedZone,
         direction: Direction,
@@ -79,22 +77,17 @@ impl KdsServerState {
 
 /// Builds the router of the KDS port.
 pub(crate) fn router(zones: &KdsServerState) -> Router {
-    let sync = KDSSyncServiceServer::new(zones.clone())
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        // The sender state machine enforces each zone's message size limit.
-        .max_encoding_message_size(usize::MAX);
     let global = GlobalKdsServiceServer::new(zones.clone())
         .accept_compressed(CompressionEncoding::Gzip)
         .max_decoding_message_size(MAX_MESSAGE_BYTES);
     let status = ZoneStatusServer::new(zones.clone())
         .accept_compressed(CompressionEncoding::Gzip)
         .max_decoding_message_size(MAX_MESSAGE_BYTES);
-    let services = Routes::new(sync)
-        .add_service(global)
+    let services = Routes::new(global)
         .add_service(status)
         .prepare()
-        .into_axum_router();
+        .into_axum_router()
+        .merge(sync_service::router(zones));
     require_authentication(services, zones.clone(), RejectionLog::new("kds"))
 }
 
@@ -122,59 +115,6 @@ impl KdsServerState {
         let queries = ReceiverStream::new(queries_rx);
         Ok(Response::new(Box::pin(driver::with_close_status(
             queries, status_rx,
-        ))))
-    }
-}
-
-#[tonic::async_trait]
-impl KDSSyncService for KdsServerState {
-    type GlobalToZoneSyncStream = ResponseStream<DeltaDiscoveryResponse>;
-    type ZoneToGlobalSyncStream = ResponseStream<DeltaDiscoveryRequest>;
-
-    async fn global_to_zone_sync(
-        &self,
-        request: Request<Streaming<DeltaDiscoveryRequest>>,
-    ) -> Result<Response<Self::GlobalToZoneSyncStream>, Status> {
-        let client = Self::authorize(&request)?;
-        let registration = self.register_stream(&client, Direction::GlobalToZone)?;
-        let (queue, responses) = mpsc::channel(driver::QUEUE_CAPACITY);
-        let (status_tx, status_rx) = oneshot::channel();
-        let requests = request.into_inner();
-        tokio::spawn(global_to_zone::serve(
-            self.clone(),
-            client,
-            registration,
-            requests,
-            queue,
-            status_tx,
-        ));
-        let responses = driver::encode_responses(responses, "global".to_owned());
-        Ok(Response::new(Box::pin(driver::with_close_status(
-            responses, status_rx,
-        ))))
-    }
-
-    async fn zone_to_global_sync(
-        &self,
-        request: Request<Streaming<DeltaDiscoveryResponse>>,
-    ) -> Result<Response<Self::ZoneToGlobalSyncStream>, Status> {
-        let client = Self::authorize(&request)?;
-        let registration = self.register_stream(&client, Direction::ZoneToGlobal)?;
-        let (queue, requests) = mpsc::channel(driver::QUEUE_CAPACITY);
-        let (status_tx, status_rx) = oneshot::channel();
-        let node = zone_to_global::node_info(self, &client.zone);
-        let responses = request.into_inner();
-        tokio::spawn(zone_to_global::serve(
-            self.clone(),
-            client,
-            registration,
-            responses,
-            queue,
-            status_tx,
-        ));
-        let requests = driver::encode_requests(requests, node);
-        Ok(Response::new(Box::pin(driver::with_close_status(
-            requests, status_rx,
         ))))
     }
 }

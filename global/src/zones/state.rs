@@ -10,6 +10,7 @@ use torii_store::Store;
 
 use super::encode::Encoder;
 use super::registry::ZoneRegistry;
+use super::sync_limit::SyncLimits;
 use crate::status::gossip::SharedStatus;
 use crate::zone_allowlist::ZoneAllowlist;
 use crate::zone_query::ZoneQueryStreams;
@@ -27,6 +28,7 @@ pub(crate) struct KdsServerState {
     pub(crate) trusted_zones: Arc<[String]>,
     pub(crate) encoder: Encoder,
     pub(crate) registry: ZoneRegistry,
+    pub(crate) sync_limits: Arc<SyncLimits>,
     /// Query streams of the connected zones.
     pub(crate) query_streams: ZoneQueryStreams,
     pub(crate) stop: CancellationToken,

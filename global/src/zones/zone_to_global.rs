@@ -3,20 +3,24 @@
 
 use std::sync::Arc;
 
+use futures::TryStreamExt as _;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
-use torii_kds::driver;
 use torii_kds::fencing::GlobalFence;
 use torii_kds::kuma::{self, NodeInfo};
 use torii_kds::receiver::{self, Receiver, Transaction};
 use torii_kds::scope::{self, SyncOrigin};
+use torii_kds::{CHUNK_NONCE_SUFFIX, driver};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
+use torii_resource::Kind as _;
+use torii_resource::kinds::Dataplane;
 
 use super::authn::AuthenticatedZone;
 use super::registry::StreamRegistration;
 use super::session::{ensure_zone, run_until_closed};
 use super::state::KdsServerState;
+use super::sync_limit::SyncSlot;
 use super::{ingest, recovery, zone_type};
 
 /// Serves a stream until it ends, then sends the final status to the client.
@@ -66,6 +70,16 @@ async fn receive(
         zone: Arc::from(client.zone.as_str()),
         prefix_names: !client.headers.hash_suffix,
     };
+    let slot = SyncSlot::new(&zones.sync_limits.from_zone);
+    slot.acquire().await;
+    // A zone does not mark the end of its initial sync, but its Dataplanes are most of it.
+    let responses = responses.inspect_ok(|response| {
+        if response.type_url == Dataplane::DESCRIPTOR.name
+            && !response.nonce.ends_with(CHUNK_NONCE_SUFFIX)
+        {
+            slot.release();
+        }
+    });
     let view = match zones.store.linearizable().await {
         Ok(view) => view,
         Err(error) => return Status::unavailable(error.to_string()),
@@ -79,11 +93,13 @@ async fn receive(
     // Keep the control channel open, although nothing is ever sent on it.
     let (_control, controls) = mpsc::channel(1);
     let store = |transaction: Transaction| commit_transaction(zones, client, &origin, transaction);
-    let close_reason = driver::run_receiver(receiver, responses, queue, controls, store, |pending| {
+    let receiving = driver::run_receiver(receiver, responses, queue, controls, store, |pending| {
         tracing::warn!(zone = %client.zone, %pending, "unexpected pending approval; fencing is disabled on the global control plane");
-    })
-    .await;
-    close_reason.status()
+    });
+    tokio::select! {
+        reason = receiving => reason.status(),
+        never = slot.expire(&client.zone) => match never {},
+    }
 }
 
 async fn commit_transaction(

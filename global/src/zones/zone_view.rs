@@ -1,13 +1,15 @@
 //! Derives the resources of one zone from the entries that are encoded once for all zones.
 
+use std::sync::Arc;
+
 use torii_kds::scope::{Changes, Variant};
-use torii_kds::sender::{FullSnapshot, PeerChanges};
+use torii_kds::sender::{FullSnapshot, HiddenEntries, PeerChanges};
 use torii_kds::services::{SERVICE_INSIGHT, ServiceInsights};
 use torii_resource::KindName;
 use torii_store::{Batch, View};
 
 use super::ingress_filter::RemoteZoneFilter;
-use super::scope_filter::ExcludedResources;
+use super::scope_filter::{ExcludedResources, is_filtered_by_need};
 
 /// The filters and generated resources of one zone, as of one revision.
 #[derive(Clone, Debug)]
@@ -15,6 +17,9 @@ pub(super) struct ZoneView {
     variant: Variant,
     remote_zones: RemoteZoneFilter,
     excluded: ExcludedResources,
+    /// The part of both filters that changes only with a full snapshot. It applies to the shared
+    /// entries without copying them.
+    hidden: Arc<HiddenEntries>,
     /// Only set for Kuma zones.
     services: Option<ServiceInsights>,
 }
@@ -22,10 +27,16 @@ pub(super) struct ZoneView {
 impl ZoneView {
     /// Builds the view of `zone` from `view`.
     pub(super) fn for_zone(zone: &str, variant: Variant, view: &View) -> Self {
+        let remote_zones = RemoteZoneFilter::for_zone(zone, view);
+        let excluded = ExcludedResources::for_zone(zone, variant, view);
         Self {
             variant,
-            remote_zones: RemoteZoneFilter::for_zone(zone, view),
-            excluded: ExcludedResources::for_zone(zone, variant, view),
+            hidden: Arc::new(HiddenEntries {
+                meshes: excluded.meshes().clone(),
+                zones: remote_zones.hidden_zones(),
+            }),
+            remote_zones,
+            excluded,
             services: (!variant.is_torii())
                 .then(|| ServiceInsights::from_resources(variant, view.iter())),
         }
@@ -41,22 +52,34 @@ impl ZoneView {
     /// Removes the entries that the zone does not receive from a full snapshot, and adds the
     /// generated ones.
     pub(super) fn adapt_snapshot(&self, snapshot: &mut FullSnapshot) {
-        self.remote_zones.filter_snapshot(snapshot);
         for (kind, entries) in &mut snapshot.types {
-            self.excluded.filter_entries(kind, entries);
+            *entries = std::mem::take(entries).hiding(&self.hidden);
+            if is_filtered_by_need(kind) {
+                let mut needed = entries.iter().cloned().collect();
+                self.excluded.filter_entries(kind, &mut needed);
+                if !needed.iter().eq(entries.iter()) {
+                    *entries = needed.into_iter().collect();
+                }
+            }
         }
         if let Some(services) = &self.services {
             let kind = KindName::new(SERVICE_INSIGHT);
-            snapshot.types.insert(kind, services.entries());
+            let entries = services.entries().into_iter().collect();
+            snapshot.types.insert(kind, entries);
         }
     }
 
     /// Like [`adapt_snapshot`](Self::adapt_snapshot), for the changes of a batch that has already
     /// been passed to [`apply_batch`](Self::apply_batch).
     pub(super) fn adapt_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
-        self.remote_zones.filter_changes(changed);
         for (kind, changes) in &mut changed.types {
+            changes.upserts.retain(|entry| !self.hidden.contains(entry));
             self.excluded.filter_entries(kind, &mut changes.upserts);
+        }
+        // The shared entries of these kinds include private keys that the zone must not receive.
+        changed.shared.retain(|kind, _| !is_filtered_by_need(kind));
+        for entries in changed.shared.values_mut() {
+            *entries = std::mem::take(entries).hiding(&self.hidden);
         }
         if let Some(services) = &mut self.services {
             let changes = batch.changes.iter();

@@ -1,6 +1,7 @@
 //! The zone-to-global KDS stream, which sends zone-owned resources such as Dataplanes and gateways.
 //! The zone opens the connection but acts as the delta xDS server.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
@@ -109,7 +110,9 @@ impl AckTracker {
                     .record(&type_name, checkpoint.revision);
                 Some((type_name, None))
             }
-            SenderAction::Send(_) | SenderAction::Acknowledged { .. } => None,
+            SenderAction::Send(_) | SenderAction::Acknowledged { .. } | SenderAction::Synced => {
+                None
+            }
         }
     }
 }
@@ -165,6 +168,7 @@ fn peer_changes(kds: &KdsClient, scope: &SyncScope, batch: &Batch) -> Option<Pee
         checkpoint: checkpoint(kds, batch.epoch, batch.revision),
         types: scope
             .changes(changes.map(|change| (change.before.as_deref(), change.after.as_ref()))),
+        shared: BTreeMap::new(),
     };
     (!changed.types.is_empty()).then_some(changed)
 }

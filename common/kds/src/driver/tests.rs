@@ -138,6 +138,7 @@ async fn change_is_stored_and_acknowledged() {
     );
 
     let change = sender::SenderEvent::Changed(PeerChanges {
+        shared: BTreeMap::new(),
         checkpoint: "c/1/2".parse().unwrap(),
         types: BTreeMap::from([(
             KindName::new("Mesh"),

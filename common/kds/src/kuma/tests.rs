@@ -2,6 +2,7 @@
 
 use tonic::metadata::MetadataMap;
 
+use torii_proto::envoy::google::protobuf::Any;
 use torii_resource::Revision;
 
 use super::*;

@@ -1,11 +1,17 @@
-//! Encoded resources, ready to send. Bodies are encoded once and shared between peers.
+//! Encoded resources, ready to send. They are encoded once and shared between peers.
 
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use prost::Message as _;
 
+use torii_proto::envoy::google::protobuf::Any;
+use torii_proto::envoy::service::discovery::v3::{
+    DeltaDiscoveryResponse, Resource as WireResource,
+};
 use torii_resource::Resource;
+use torii_resource::format::any::WRAPPER_TYPE_URL;
 
 use crate::key::WireKey;
 use crate::scope::SyncScope;
@@ -27,6 +33,7 @@ pub struct SyncEntry {
 
 #[derive(Clone)]
 enum Body {
+    /// See [`SyncEntry::encoded`].
     Encoded(Bytes),
     /// Encoded on each send from the resource that the store already keeps in memory.
     Stored(Arc<Resource>, SyncScope),
@@ -34,13 +41,13 @@ enum Body {
 
 impl SyncEntry {
     /// Creates an entry from an encoded body. The version is the body's hash.
-    pub fn new(key: WireKey, body: impl Into<Bytes>) -> Self {
-        let body = body.into();
+    pub fn new(key: WireKey, body: Vec<u8>) -> Self {
+        let version = ResourceVersion::from_body(&body);
         Self {
-            key,
-            version: ResourceVersion::from_body(&body),
+            version,
             size: body.len(),
-            body: Body::Encoded(body),
+            body: Body::Encoded(encode_alone(wire_resource(&key, version, body))),
+            key,
             zone: None,
         }
     }
@@ -56,13 +63,31 @@ impl SyncEntry {
 
     /// Returns the encoded `KumaResource`, which is the value of the `Any` in a response.
     pub fn body(&self) -> Bytes {
+        let any = self.to_wire().resource;
+        any.unwrap_or_default().value.into()
+    }
+
+    /// Returns the entry as a resource of a response.
+    pub(crate) fn to_wire(&self) -> WireResource {
+        // Encoding succeeded before, so neither branch can fail now.
         match &self.body {
-            Body::Encoded(body) => body.clone(),
-            // Encoding succeeded before, so it cannot fail now.
+            Body::Encoded(encoded) => {
+                let mut response = DeltaDiscoveryResponse::decode(&**encoded).unwrap_or_default();
+                response.resources.pop().unwrap_or_default()
+            }
             Body::Stored(resource, scope) => {
                 let body = scope.encode_body(resource, &self.key.name);
-                body.unwrap_or_default().into()
+                wire_resource(&self.key, self.version, body.unwrap_or_default())
             }
+        }
+    }
+
+    /// Returns an encoded `DeltaDiscoveryResponse` with only this resource. Appending these bytes to
+    /// another encoded response adds the resource to it.
+    pub(crate) fn encoded(&self) -> Bytes {
+        match &self.body {
+            Body::Encoded(encoded) => encoded.clone(),
+            Body::Stored(..) => encode_alone(self.to_wire()),
         }
     }
 
@@ -80,6 +105,26 @@ impl SyncEntry {
     pub(crate) fn wire_size(&self) -> usize {
         self.size + self.key.name.len() + self.key.mesh.len() + 160
     }
+}
+
+fn wire_resource(key: &WireKey, version: ResourceVersion, body: Vec<u8>) -> WireResource {
+    WireResource {
+        name: key.to_string(),
+        version: version.to_string(),
+        resource: Some(Any {
+            type_url: WRAPPER_TYPE_URL.to_owned(),
+            value: body,
+        }),
+        ..WireResource::default()
+    }
+}
+
+fn encode_alone(resource: WireResource) -> Bytes {
+    let response = DeltaDiscoveryResponse {
+        resources: vec![resource],
+        ..DeltaDiscoveryResponse::default()
+    };
+    response.encode_to_vec().into()
 }
 
 /// Changes to the resources of one type.

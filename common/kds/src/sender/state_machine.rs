@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use torii_resource::KindName;
 
+use crate::scope::Changes;
 use crate::sender::type_state::{
     PendingResponse, Removals, ResponseDraft, TypeState, count_fitting,
 };
@@ -126,6 +127,13 @@ impl Sender {
                 .any(|((rank, _), state)| *rank != MESH_RANK && state.has_unsent_upserts())
     }
 
+    /// Returns whether the initial sync is over: the peer has replied to a snapshot, and no other
+    /// first snapshot is waiting to be sent or for its reply.
+    pub fn is_synced(&self) -> bool {
+        let mut states = self.type_states.values();
+        states.clone().any(TypeState::has_ack_or_nack) && !states.any(TypeState::is_syncing)
+    }
+
     /// Returns the type and nonce of each unacknowledged response. The caller must time them out.
     pub fn unacknowledged(&self) -> impl Iterator<Item = (&str, &str)> {
         let progress = self
@@ -157,7 +165,7 @@ impl Sender {
         Ok(())
     }
 
-    fn apply_changes(&mut self, changed: PeerChanges) -> Result<(), SenderError> {
+    fn apply_changes(&mut self, mut changed: PeerChanges) -> Result<(), SenderError> {
         if self.newest_checkpoint.is_none() {
             return Err(SenderError::NotLoaded(changed.checkpoint));
         }
@@ -166,7 +174,7 @@ impl Sender {
             self.type_states
                 .entry(sort_key(&name))
                 .or_default()
-                .apply_changes(changes, &since);
+                .apply_changes(&changes, changed.shared.remove(&name), &since);
         }
         Ok(())
     }
@@ -257,7 +265,6 @@ impl Sender {
             self.type_states
                 .get_mut(&sort_key(&type_name))?
                 .nack(nonce)?
-                .keys
         };
         Some(SenderAction::Rejected(RejectedResponse {
             type_name,
@@ -329,11 +336,10 @@ impl Sender {
                 full,
             })) => {
                 let checkpoint = self.config.torii.then(|| newest.clone());
-                let keys: Vec<_> = entries
-                    .iter()
-                    .map(|entry| entry.key.clone())
-                    .chain(removed.iter().cloned())
-                    .collect();
+                let sent = Changes {
+                    upserts: entries.clone(),
+                    removals: removed.clone(),
+                };
                 loop {
                     let count = count_fitting(&entries, limits.max_response_bytes());
                     if count == entries.len() {
@@ -354,7 +360,7 @@ impl Sender {
                 state.pending = Some(PendingResponse {
                     nonce: nonce.clone(),
                     checkpoint: newest.clone(),
-                    keys,
+                    sent,
                 });
                 state.last_nonce = Some(nonce.clone());
                 self.progress.has_new_responses = true;

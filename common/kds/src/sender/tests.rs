@@ -1,6 +1,7 @@
 //! Tests the sender state machine against scripted peers (kds §11.3 S1-S4; rules in
 //! kds §1.6, §4.10, §10.2).
 
+mod sharing;
 mod sizes;
 
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ fn loaded(revision: u64, types: &[(&str, &[Arc<SyncEntry>])]) -> SenderEvent {
         checkpoint: checkpoint(revision),
         types: types
             .iter()
-            .map(|(name, entries)| (kind(name), entries.to_vec()))
+            .map(|(name, entries)| (kind(name), entries.iter().cloned().collect()))
             .collect(),
         complete: None,
     })
@@ -53,6 +54,7 @@ fn changed(
     SenderEvent::Changed(PeerChanges {
         checkpoint: checkpoint(revision),
         types: BTreeMap::from([(kind(name), changes)]),
+        shared: BTreeMap::new(),
     })
 }
 
@@ -114,6 +116,7 @@ fn describe(action: &SenderAction) -> String {
         SenderAction::TooLarge(large) => {
             format!("{} too large: {}", large.type_name, large.resources)
         }
+        SenderAction::Synced => "synced".to_owned(),
     }
 }
 
@@ -299,6 +302,7 @@ fn mesh_is_removed_after_its_resources() {
     let removal = SenderEvent::Changed(PeerChanges {
         checkpoint: checkpoint(2),
         types: batch,
+        shared: BTreeMap::new(),
     });
     assert!(
         stream.handle(removal).is_empty(),
@@ -371,6 +375,7 @@ fn unrelated_change_advances_checkpoint() {
     let unrelated = SenderEvent::Changed(PeerChanges {
         checkpoint: checkpoint(2),
         types: BTreeMap::new(),
+        shared: BTreeMap::new(),
     });
     assert_eq!(stream.handle(unrelated), ["torii.Progress#2 delta @2"]);
 }

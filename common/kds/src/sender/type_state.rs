@@ -1,40 +1,23 @@
 //! The sender's state for one type on one stream: the desired entries, what was sent, and what is
 //! still pending.
+//!
+//! The desired entries can be shared with other streams. The stream itself records only where the
+//! peer differs from them, so a peer that is up to date needs no memory for each resource.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::key::WireKey;
 use crate::scope::SyncEntry;
-use crate::sender::{Changes, InitialSyncMode, MessageLimits};
+use crate::sender::{Changes, EntrySet, InitialSyncMode, MessageLimits};
 use crate::version::{Checkpoint, ResourceVersion};
-
-/// The desired and the last sent entry of one key.
-#[derive(Debug, Default)]
-struct KeyState {
-    entry: Option<Arc<SyncEntry>>,
-    sent: Option<Arc<SyncEntry>>,
-}
-
-impl KeyState {
-    fn unsent_entry(&self) -> Option<&Arc<SyncEntry>> {
-        self.entry
-            .as_ref()
-            .filter(|entry| self.sent_version() != Some(entry.version))
-    }
-
-    fn sent_version(&self) -> Option<ResourceVersion> {
-        Some(self.sent.as_ref()?.version)
-    }
-}
 
 /// A response that is not acknowledged yet.
 #[derive(Debug)]
 pub(super) struct PendingResponse {
     pub(super) nonce: String,
     pub(super) checkpoint: Checkpoint,
-    pub(super) keys: Vec<WireKey>,
+    pub(super) sent: Changes,
 }
 
 /// Contents of the next response.
@@ -61,7 +44,12 @@ pub(super) enum Removals {
 
 #[derive(Debug, Default)]
 pub(super) struct TypeState {
-    key_states: BTreeMap<WireKey, KeyState>,
+    entries: EntrySet,
+    /// Whether a snapshot was sent. If so, the peer was sent every entry that `sent_versions` does
+    /// not list. Otherwise it was sent none.
+    snapshot_sent: bool,
+    /// The last sent version, if any, of each key for which it may differ from `entries`.
+    sent_versions: BTreeMap<WireKey, Option<ResourceVersion>>,
     /// Keys that may need to be sent. `true` forces a send even if the peer should already have the
     /// entry.
     dirty: BTreeMap<WireKey, bool>,
@@ -98,6 +86,13 @@ impl TypeState {
         self.acked || self.nacked
     }
 
+    /// Returns whether the first snapshot is waiting to be sent or for its reply. A snapshot that is
+    /// too large to send does not count.
+    pub(super) fn is_syncing(&self) -> bool {
+        let is_due = self.response_due && self.reported_size.is_none();
+        !self.has_ack_or_nack() && (is_due || self.pending.is_some())
+    }
+
     pub(super) fn oldest_unsent(&self) -> Option<&Checkpoint> {
         self.oldest_unsent.as_ref()
     }
@@ -111,63 +106,67 @@ impl TypeState {
     }
 
     /// Replaces all entries. `since` is the first checkpoint whose changes may still be unsent.
-    pub(super) fn load(&mut self, entries: Vec<Arc<SyncEntry>>, since: &Checkpoint) {
-        let incoming: BTreeMap<WireKey, Arc<SyncEntry>> = entries
-            .into_iter()
-            .map(|entry| (entry.key.clone(), entry))
-            .collect();
-        let removed: Vec<WireKey> = self
-            .key_states
-            .iter()
-            .filter(|(key, state)| state.entry.is_some() && !incoming.contains_key(key))
-            .map(|(key, _)| key.clone())
-            .collect();
-        let changed = incoming
-            .into_values()
-            .filter(|entry| {
-                let state = self.key_states.get(&entry.key);
-                state
-                    .and_then(|state| state.entry.as_ref())
-                    .map(|current| current.version)
-                    != Some(entry.version)
-            })
-            .collect();
-        self.apply_changes(
-            Changes {
-                upserts: changed,
-                removals: removed,
-            },
-            since,
-        );
+    pub(super) fn load(&mut self, entries: EntrySet, since: &Checkpoint) {
+        if self.tracks_changes() {
+            self.track(&self.entries.changes_to(&entries), since);
+        }
+        self.entries = entries;
     }
 
-    /// Applies the changes of one or more batches.
-    pub(super) fn apply_changes(&mut self, changes: Changes, since: &Checkpoint) {
-        for entry in changes.upserts {
-            let key = entry.key.clone();
-            self.key_states.entry(key.clone()).or_default().entry = Some(entry);
-            self.mark_dirty(key, since);
+    /// Applies the changes of one or more batches. `shared` is their result, if it is known.
+    pub(super) fn apply_changes(
+        &mut self,
+        changes: &Changes,
+        shared: Option<EntrySet>,
+        since: &Checkpoint,
+    ) {
+        if self.tracks_changes() {
+            self.track(changes, since);
         }
-        for key in changes.removals {
-            let Some(state) = self.key_states.get_mut(&key) else {
-                continue;
-            };
-            state.entry = None;
-            if state.sent.is_none() {
-                self.key_states.remove(&key);
-                self.dirty.remove(&key);
-            } else {
+        match shared {
+            Some(entries) => self.entries = entries,
+            None => self.entries.apply(changes),
+        }
+    }
+
+    /// Returns `false` while the first snapshot is still to come, because it includes all changes.
+    fn tracks_changes(&self) -> bool {
+        self.subscribed && (self.snapshot_sent || !self.response_due)
+    }
+
+    /// Marks changes as unsent. Must be called before `entries` includes them.
+    fn track(&mut self, changes: &Changes, since: &Checkpoint) {
+        for entry in &changes.upserts {
+            self.mark_dirty(&entry.key, since);
+        }
+        for key in &changes.removals {
+            if self.sent_version(key).is_some() {
                 self.mark_dirty(key, since);
+            } else if self.sent_versions.remove(key).is_some() || self.entries.get(key).is_some() {
+                self.dirty.remove(key);
             }
         }
         self.clear_oldest_if_clean();
     }
 
-    fn mark_dirty(&mut self, key: WireKey, since: &Checkpoint) {
-        if self.subscribed {
-            self.dirty.entry(key).or_default();
-            self.oldest_unsent.get_or_insert_with(|| since.clone());
+    fn mark_dirty(&mut self, key: &WireKey, since: &Checkpoint) {
+        let sent = self.sent_version(key);
+        self.sent_versions.insert(key.clone(), sent);
+        self.dirty.entry(key.clone()).or_default();
+        self.oldest_unsent.get_or_insert_with(|| since.clone());
+    }
+
+    /// Returns the version of `key` that was last sent, unless its removal was sent after that.
+    fn sent_version(&self, key: &WireKey) -> Option<ResourceVersion> {
+        match self.sent_versions.get(key) {
+            Some(sent) => *sent,
+            None if self.snapshot_sent => self.entries.get(key).map(|entry| entry.version),
+            None => None,
         }
+    }
+
+    fn is_sent(&self, entry: &SyncEntry) -> bool {
+        self.sent_version(&entry.key) == Some(entry.version)
     }
 
     /// Marks keys to be sent again. They were sent before, so they do not hold back the checkpoint.
@@ -191,17 +190,21 @@ impl TypeState {
         Some(pending)
     }
 
-    /// Takes the pending response if `nonce` matches it, and records its keys as rejected.
-    pub(super) fn nack(&mut self, nonce: &str) -> Option<PendingResponse> {
-        let pending = self.pending.take_if(|pending| pending.nonce == nonce)?;
+    /// Takes the pending response if `nonce` matches it, and returns its keys after recording them
+    /// as rejected.
+    pub(super) fn nack(&mut self, nonce: &str) -> Option<Vec<WireKey>> {
+        let PendingResponse { sent, .. } =
+            self.pending.take_if(|pending| pending.nonce == nonce)?;
         self.nacked = true;
         if !self.acked {
             // The next response is a full snapshot again. The unsent remainder of this one must not
             // trigger it immediately.
             self.dirty.retain(|_, forced| !*forced);
         }
-        self.rejected.extend(pending.keys.iter().cloned());
-        Some(pending)
+        let keys = sent.upserts.iter().map(|entry| entry.key.clone());
+        let keys: Vec<_> = keys.chain(sent.removals).collect();
+        self.rejected.extend(keys.iter().cloned());
+        Some(keys)
     }
 
     /// Returns whether no rejected resources are waiting to be resent.
@@ -210,20 +213,16 @@ impl TypeState {
     }
 
     pub(super) fn has_unsent_upserts(&self) -> bool {
-        self.response_due
-            || self.dirty.keys().any(|key| {
-                self.key_states
-                    .get(key)
-                    .is_some_and(|state| state.unsent_entry().is_some())
-            })
+        let mut changed = self.dirty.keys().filter_map(|key| self.entries.get(key));
+        self.response_due || changed.any(|entry| !self.is_sent(entry))
     }
 
     pub(super) fn has_unsent_removals(&self) -> bool {
-        self.dirty.keys().any(|key| {
-            self.key_states
-                .get(key)
-                .is_some_and(|state| state.entry.is_none())
-        })
+        self.dirty.keys().any(|key| self.is_removal_unsent(key))
+    }
+
+    fn is_removal_unsent(&self, key: &WireKey) -> bool {
+        self.entries.get(key).is_none() && self.sent_version(key).is_some()
     }
 
     /// Builds the next response, if one is due, and records it as sent.
@@ -265,11 +264,7 @@ impl TypeState {
         limits: MessageLimits,
         mode: InitialSyncMode,
     ) -> Result<ResponseDraft, Oversize> {
-        let mut entries: Vec<_> = self
-            .key_states
-            .values()
-            .filter_map(|state| state.entry.clone())
-            .collect();
+        let mut entries: Vec<_> = self.entries.iter().cloned().collect();
         let sizes = || entries.iter().map(|entry| entry.wire_size());
         let max_bytes = limits.max_response_bytes();
         if let Some(bytes) = sizes().find(|size| *size > max_bytes) {
@@ -293,12 +288,9 @@ impl TypeState {
                 }
             }
         }
-        let removed = self
-            .key_states
-            .iter()
-            .filter(|(_, state)| state.entry.is_none() && state.sent.is_some())
-            .map(|(key, _)| key.clone())
-            .collect();
+        let removed = self.sent_versions.keys();
+        let removed = removed.filter(|key| self.is_removal_unsent(key));
+        let removed = removed.cloned().collect();
         Ok(ResponseDraft {
             entries,
             removed,
@@ -321,11 +313,8 @@ impl TypeState {
         let mut oversize = None;
         let mut bytes = 0;
         for (key, forced) in &self.dirty {
-            let state = self.key_states.get(key);
-            match state.and_then(|state| state.entry.as_ref()) {
-                Some(entry)
-                    if *forced || state.and_then(KeyState::sent_version) != Some(entry.version) =>
-                {
+            match self.entries.get(key) {
+                Some(entry) if *forced || !self.is_sent(entry) => {
                     let size = entry.wire_size();
                     if size > limits.max_response_bytes() {
                         oversize = Some(Oversize {
@@ -340,7 +329,7 @@ impl TypeState {
                     bytes += size;
                     draft.entries.push(Arc::clone(entry));
                 }
-                None if *forced || state.is_some_and(|state| state.sent.is_some()) => {
+                None if *forced || self.sent_version(key).is_some() => {
                     if removals == Removals::Later {
                         continue;
                     }
@@ -356,6 +345,7 @@ impl TypeState {
         }
         for key in unchanged {
             self.dirty.remove(&key);
+            self.sent_versions.remove(&key);
         }
         if !draft.entries.is_empty() || !draft.removed.is_empty() {
             return Ok(Some(draft));
@@ -365,29 +355,24 @@ impl TypeState {
 
     fn record_sent(&mut self, draft: &ResponseDraft) {
         if draft.full {
-            self.response_due = false;
-            self.rejected.clear();
-            self.key_states.retain(|_, state| state.entry.is_some());
             // Everything was sent unless the snapshot was truncated. In that case the rest follows
             // as deltas.
-            self.dirty.clear();
-            if let Some(last) = draft.entries.last() {
-                let rest = (Bound::Excluded(&last.key), Bound::Unbounded);
-                let rest = self.key_states.range::<WireKey, _>(rest);
-                self.dirty.extend(rest.map(|(key, _)| (key.clone(), true)));
+            let last = draft.entries.last().into_iter();
+            let rest = last.flat_map(|last| self.entries.after(&last.key));
+            let rest = rest.map(|entry| (entry.key.clone(), self.sent_version(&entry.key)));
+            self.sent_versions = rest.collect();
+            let rest = self.sent_versions.keys();
+            self.dirty = rest.map(|key| (key.clone(), true)).collect();
+            self.rejected.clear();
+            self.response_due = false;
+            self.snapshot_sent = true;
+        } else {
+            let upserts = draft.entries.iter().map(|entry| &entry.key);
+            for key in upserts.chain(&draft.removed) {
+                self.dirty.remove(key);
+                self.rejected.remove(key);
+                self.sent_versions.remove(key);
             }
-        }
-        for entry in &draft.entries {
-            self.dirty.remove(&entry.key);
-            self.rejected.remove(&entry.key);
-            if let Some(state) = self.key_states.get_mut(&entry.key) {
-                state.sent = Some(Arc::clone(entry));
-            }
-        }
-        for key in &draft.removed {
-            self.dirty.remove(key);
-            self.rejected.remove(key);
-            self.key_states.remove(key);
         }
         self.reported_size = None;
     }

@@ -1,54 +1,114 @@
 use std::sync::Arc;
 
-use torii_api::resources::system_change::{create, create_secret};
+use torii_api::resources::system_change::{create, create_secret, remove};
 use torii_auth::{SigningKey, TokenFamily};
+use torii_kds::SyncEntry;
 use torii_kds::scope::Variant;
-use torii_resource::kinds::Mesh;
-use torii_resource::{Kind, Resource, Revision};
-use torii_store::{Proposal, Store, StoreConfig, StoreEvent};
+use torii_kds::sender::EntrySet;
+use torii_resource::kinds::{Mesh, ZoneIngress};
+use torii_resource::meta::label;
+use torii_resource::{Kind, KindName, Resource};
+use torii_store::{Batch, Change, Proposal, Store, StoreConfig, StoreEvent};
 
-use super::Encoder;
+use super::{Encoder, scope};
 
 fn mesh(name: &str) -> Resource {
     Resource::new::<Mesh>("", name, &<Mesh as Kind>::Spec::default())
 }
 
-#[tokio::test]
-async fn zones_share_encoded_snapshots_and_batches() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("test", dir.path()), None)
-        .await
-        .unwrap();
-    let mut watch = store.watch(Revision::ZERO);
-    let changes = vec![create(mesh("default"))];
+async fn open(dir: &tempfile::TempDir) -> (Store, Encoder) {
+    let config = StoreConfig::single("test", dir.path());
+    let store = Store::open(config, None).await.unwrap();
+    (store.clone(), Encoder::new(store))
+}
+
+async fn commit(store: &Store, change: Change) -> Arc<Batch> {
+    let mut watch = store.watch(store.view().revision());
     let proposal = Proposal {
-        changes,
+        changes: vec![change],
         ..Proposal::default()
     };
     store.propose(proposal).await.unwrap();
-    let encoder = Encoder::default();
-    let first = |variant| {
-        let snapshot = encoder.snapshot(variant, "c", &store.view());
-        snapshot.types.into_values().next().unwrap().remove(0)
-    };
-    assert!(Arc::ptr_eq(&first(Variant::Torii), &first(Variant::Torii)));
-    assert!(!Arc::ptr_eq(&first(Variant::Torii), &first(Variant::Plain)));
-
     let Some(StoreEvent::Batch(batch)) = watch.next().await else {
-        panic!()
+        panic!("expected a batch")
     };
-    let changed = || {
-        let changed = encoder.changes(Variant::Torii, "c", &batch);
-        assert_eq!(changed.checkpoint.to_string(), "c/1/1");
-        changed
-            .types
-            .into_values()
-            .next()
-            .unwrap()
-            .upserts
-            .remove(0)
-    };
-    assert!(Arc::ptr_eq(&changed(), &changed()));
+    batch
+}
+
+fn entries(encoder: &Encoder, variant: Variant, kind: &str) -> EntrySet {
+    let (_, mut snapshot) = encoder.snapshot(variant, "c");
+    snapshot.types.remove(&KindName::new(kind)).unwrap()
+}
+
+fn first(entries: &EntrySet) -> &Arc<SyncEntry> {
+    entries.iter().next().unwrap()
+}
+
+#[tokio::test]
+async fn resource_is_encoded_once_for_all_zones_and_later_revisions() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, encoder) = open(&dir).await;
+    let meshes = |variant| entries(&encoder, variant, "Mesh");
+    commit(&store, create(mesh("a"))).await;
+    let before = meshes(Variant::Torii);
+    assert!(before.is_shared_with(&meshes(Variant::Torii)));
+    assert!(!Arc::ptr_eq(first(&before), first(&meshes(Variant::Plain))));
+
+    let second = commit(&store, create(mesh("b"))).await;
+    let third = commit(&store, create(mesh("c"))).await;
+    let after = meshes(Variant::Torii);
+    assert!(Arc::ptr_eq(first(&before), first(&after)));
+    let kind = KindName::new("Mesh");
+    let changes = |batch| encoder.changes(Variant::Torii, "c", batch);
+    assert!(changes(&third).shared[&kind].is_shared_with(&after));
+
+    // A stream that is behind gets the entries of its own revision.
+    let behind = changes(&second);
+    assert_eq!(behind.checkpoint.to_string(), "c/1/2");
+    assert_eq!(behind.shared[&kind].iter().count(), 2);
+    let upsert = &behind.types[&kind].upserts[0];
+    assert!(Arc::ptr_eq(upsert, after.get(&upsert.key).unwrap()));
+    store.shutdown().await;
+}
+
+#[tokio::test]
+async fn compacted_batches_are_encoded_without_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, encoder) = open(&dir).await;
+    encoder.snapshot(Variant::Torii, "c");
+    let batch = commit(&store, create(mesh("a"))).await;
+    let last = commit(&store, create(mesh("b"))).await;
+    store.compact(last.revision, "test").await.unwrap();
+    let changed = encoder.changes(Variant::Torii, "c", &batch);
+    assert_eq!(changed.types[&KindName::new("Mesh")].upserts.len(), 1);
+    assert!(changed.shared.is_empty());
+    assert_eq!(entries(&encoder, Variant::Torii, "Mesh").iter().count(), 2);
+    store.shutdown().await;
+}
+
+#[tokio::test]
+async fn snapshot_includes_resource_whose_wire_key_was_removed_with_another() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, encoder) = open(&dir).await;
+    let [old, new] = ["east.ingress", "ingress"].map(|name| {
+        let spec = <ZoneIngress as Kind>::Spec::default();
+        let mut ingress = Resource::new::<ZoneIngress>("", name, &spec);
+        ingress.labels.extend([
+            (label::ORIGIN, "zone"),
+            (label::ZONE, "east"),
+            (label::DISPLAY_NAME, "ingress"),
+        ]);
+        ingress
+    });
+    let scope = scope(Variant::Torii);
+    assert_eq!(scope.key(&old).unwrap(), scope.key(&new).unwrap());
+    let old_key = old.key.clone();
+    commit(&store, create(old)).await;
+    encoder.snapshot(Variant::Torii, "c");
+    commit(&store, create(new)).await;
+    commit(&store, remove(store.view().get(&old_key).unwrap())).await;
+    let ingresses = entries(&encoder, Variant::Torii, "ZoneIngress");
+    assert_eq!(ingresses.iter().count(), 1);
     store.shutdown().await;
 }
 
@@ -69,8 +129,8 @@ async fn zones_receive_only_public_zone_and_user_token_keys() {
         ..Proposal::default()
     };
     store.propose(proposal).await.unwrap();
-    let snapshot = Encoder::default().snapshot(Variant::Torii, "c", &store.view());
-    let entries: Vec<_> = snapshot.types.into_values().flatten().collect();
+    let (_, snapshot) = Encoder::new(store.clone()).snapshot(Variant::Torii, "c");
+    let entries: Vec<_> = snapshot.types.values().flat_map(EntrySet::iter).collect();
     let mut names: Vec<_> = entries.iter().map(|entry| &*entry.key.name).collect();
     names.sort_unstable();
     let expected = [TokenFamily::GlobalUser, TokenFamily::Zone];

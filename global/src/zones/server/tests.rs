@@ -3,6 +3,7 @@
 
 mod backups;
 mod fixture;
+mod fleet;
 mod queries;
 
 use std::collections::BTreeSet;

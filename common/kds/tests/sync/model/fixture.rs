@@ -149,9 +149,15 @@ impl Model {
                 );
             }
         }
+        // Cover both ways in which the sender learns the result.
+        let shared = match self.loaded(revision) {
+            sender::SenderEvent::Loaded(snapshot) if revision % 3 > 0 => snapshot.types,
+            _ => BTreeMap::new(),
+        };
         sender::SenderEvent::Changed(PeerChanges {
             checkpoint: checkpoint("c", revision),
             types,
+            shared,
         })
     }
 

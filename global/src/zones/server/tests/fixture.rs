@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tonic::codec::CompressionEncoding;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 
@@ -30,6 +31,7 @@ use torii_store::{Change, Proposal, Store};
 use crate::cluster::CLUSTER_ID;
 use crate::status::gossip::SharedStatus;
 use crate::zones::server::{KdsServerState, router};
+use crate::zones::sync_limit::SyncLimits;
 use crate::zones::{Encoder, ZoneRegistry, resync};
 
 pub(super) static KEY: LazyLock<SigningKey> =
@@ -44,6 +46,10 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) async fn new() -> Self {
+        Self::with_limits(SyncLimits::default()).await
+    }
+
+    pub(super) async fn with_limits(sync_limits: SyncLimits) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config = torii_store::StoreConfig::single("n1", dir.path());
         let store = Store::open(config, None).await.unwrap();
@@ -55,7 +61,8 @@ impl Fixture {
             server_info: Arc::new(ServerInfo::for_current_process("n1")),
             allowlist: Arc::default(),
             trusted_zones: Arc::default(),
-            encoder: Encoder::default(),
+            encoder: Encoder::new(store.clone()),
+            sync_limits: Arc::new(sync_limits),
             registry: ZoneRegistry::default(),
             query_streams: crate::zone_query::ZoneQueryStreams::default(),
             stop: stop.clone(),
@@ -103,18 +110,15 @@ impl Fixture {
 
 /// Builds a request that is authenticated as zone `east`.
 pub(super) fn zone_request<T>(message: T) -> Request<T> {
-    let claims = ZoneClaims::control_plane("east");
+    request_from("east", message)
+}
+
+fn request_from<T>(zone: &str, message: T) -> Request<T> {
+    let claims = ZoneClaims::control_plane(zone);
     let hour = Duration::from_secs(3600);
     let token = issue(&claims, &KEY, 1, clock::now(), hour).unwrap();
     let mut request = Request::new(message);
-    add_zone_headers(
-        request.metadata_mut(),
-        "east",
-        "2.13.9",
-        false,
-        Some(&token),
-    )
-    .unwrap();
+    add_zone_headers(request.metadata_mut(), zone, "2.13.9", false, Some(&token)).unwrap();
     request
 }
 
@@ -132,7 +136,7 @@ impl Downstream {
 
     /// Opens the stream without Torii's node metadata, as a Kuma zone does.
     pub(super) async fn open_as_kuma(fixture: &Fixture) -> Result<Self, Status> {
-        Self::open_with(fixture, "Config", None, |first| {
+        Self::open_with(fixture, "east", "Config", None, |first| {
             first.node.as_mut().unwrap().metadata = None;
         })
         .await
@@ -145,18 +149,34 @@ impl Downstream {
         type_name: &str,
         process: Option<&ZoneInstanceId>,
     ) -> Result<Self, Status> {
-        Self::open_with(fixture, type_name, process, |_| {}).await
+        Self::open_with(fixture, "east", type_name, process, |_| {}).await
+    }
+
+    /// Opens the stream of `zone` with a subscription to `type_name`.
+    pub(super) async fn open_zone(fixture: &Fixture, zone: &str, type_name: &str) -> Self {
+        let opened = Self::open_with(fixture, zone, type_name, None, |_| {});
+        opened.await.unwrap()
+    }
+
+    /// Subscribes again, which requests a full snapshot.
+    pub(super) async fn resubscribe(&self, type_name: &str) {
+        let request = DeltaDiscoveryRequest {
+            type_url: type_name.to_owned(),
+            ..DeltaDiscoveryRequest::default()
+        };
+        self.requests.send(request).await.unwrap();
     }
 
     async fn open_with(
         fixture: &Fixture,
+        zone: &str,
         type_name: &str,
         process: Option<&ZoneInstanceId>,
         change: impl FnOnce(&mut DeltaDiscoveryRequest),
     ) -> Result<Self, Status> {
         let (requests, sent) = mpsc::channel(8);
         let node = NodeInfo {
-            id: "east".to_owned(),
+            id: zone.to_owned(),
             instance: "i".to_owned(),
             version: "2.13.9".to_owned(),
             config: String::new(),
@@ -174,8 +194,10 @@ impl Downstream {
         change(&mut first);
         requests.send(first).await.unwrap();
         let mut client = KDSSyncServiceClient::new(fixture.channel.clone())
+            // Kuma zones compress their messages.
+            .send_compressed(CompressionEncoding::Gzip)
             .max_decoding_message_size(MAX_MESSAGE_BYTES);
-        let mut grpc_request = zone_request(ReceiverStream::new(sent));
+        let mut grpc_request = request_from(zone, ReceiverStream::new(sent));
         if let Some(process) = process {
             process.add_to(grpc_request.metadata_mut()).unwrap();
         }
@@ -217,9 +239,9 @@ impl Downstream {
     }
 }
 
-/// A zone's zone-to-global stream, on which it sends nothing.
+/// A zone's zone-to-global stream.
 pub(super) struct Upstream {
-    _responses: mpsc::Sender<DeltaDiscoveryResponse>,
+    pub(super) responses: mpsc::Sender<DeltaDiscoveryResponse>,
     requests: Streaming<DeltaDiscoveryRequest>,
 }
 
@@ -231,7 +253,7 @@ impl Upstream {
         let grpc_request = zone_request(ReceiverStream::new(sent));
         let response = client.zone_to_global_sync(grpc_request).await.unwrap();
         let mut up = Self {
-            _responses: responses,
+            responses,
             requests: response.into_inner(),
         };
         up.next().await.unwrap();
