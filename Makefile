@@ -74,6 +74,7 @@ make bench-NAME  run one benchmark:
   wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
+  fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
   compare        propagation latency and zone memory against an older commit (OLD=commit)
 endef
@@ -206,6 +207,7 @@ bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store 
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
+bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
 bench-compare = $(call against,$(or $(OLD),$(error usage: make bench-compare OLD=COMMIT))) && \
 	$(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
