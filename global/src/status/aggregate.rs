@@ -258,6 +258,8 @@ impl StatusAggregate {
     pub(crate) fn forget_deleted_zones(&mut self, exists: impl Fn(&str) -> bool) {
         self.local
             .retain(|zone, local| local.state.connected || exists(zone));
+        self.by_change
+            .retain(|_, zone| self.local.contains_key(zone.as_str()));
         for zones in self.remote.values_mut() {
             zones.retain(|zone, state| state.connected || exists(zone));
         }
