@@ -345,7 +345,8 @@ async fn become_sole_leader(raft: &Raft, config: &StoreConfig) -> Result<(), Ope
     let elected = raft.trigger().elect(false).await;
     elected.map_err(|error| OpenError::Raft(error.to_string()))?;
     let local_id = config.node_id;
-    raft.wait(Some(config.request_timeout))
+    let waited = raft
+        .wait(Some(config.request_timeout))
         .metrics(
             |metrics| {
                 let applied = metrics.last_applied.map(|id| id.index);
@@ -355,8 +356,11 @@ async fn become_sole_leader(raft: &Raft, config: &StoreConfig) -> Result<(), Ope
             },
             "single node becomes leader",
         )
-        .await
-        .map_err(|error| OpenError::Raft(error.to_string()))?;
+        .await;
+    // If Raft stopped, for example at an entry of a newer version, only this error has the cause.
+    let running = raft.with_raft_state(|_| ()).await;
+    running.map_err(|fatal| OpenError::Raft(fatal.to_string()))?;
+    waited.map_err(|error| OpenError::Raft(error.to_string()))?;
     Ok(())
 }
 

@@ -76,3 +76,6 @@ impl From<NewerFormat> for io::Error {
         Self::new(io::ErrorKind::InvalidData, error)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -43,7 +43,7 @@ pub(crate) struct SnapshotContents {
 
 /// The unencrypted header.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Header {
+pub(crate) struct SnapshotHeader {
     #[serde(with = "stored")]
     pub(super) meta: SnapshotMeta,
     /// No longer set, but part of the encryption context of older files.
@@ -112,7 +112,7 @@ pub(super) fn write(
     let version = data.state.cluster_version;
     let is_v1 = version == ClusterVersion::V1;
     output.write_all(if is_v1 { MAGIC_V1 } else { MAGIC })?;
-    let header = Header {
+    let header = SnapshotHeader {
         meta: meta.clone(),
         snapshot_id: String::new(),
     };
@@ -172,7 +172,7 @@ fn write_contents(output: &mut impl Write, data: &SnapshotContents) -> io::Resul
 }
 
 /// Returns the encryption context, which binds the encrypted section to this snapshot's metadata.
-fn encryption_context(header: &Header) -> io::Result<Vec<u8>> {
+fn encryption_context(header: &SnapshotHeader) -> io::Result<Vec<u8>> {
     let meta = codec::encode(header).map_err(io::Error::other)?;
     Ok(Digest::from_parts(&[b"snapshot", &meta])
         .as_bytes()
@@ -209,7 +209,10 @@ pub(super) fn load(
 ///
 /// # Errors
 /// Returns `InvalidData` if the snapshot is corrupt.
-pub(super) fn open(dir: &dyn StoreDir, name: &str) -> io::Result<(Header, impl Read + use<>)> {
+pub(super) fn open(
+    dir: &dyn StoreDir,
+    name: &str,
+) -> io::Result<(SnapshotHeader, impl Read + use<>)> {
     let mut input = BufReader::new(dir.open(name)?);
     let length = verify(&mut input)?;
     input.seek(SeekFrom::Start(MAGIC.len() as u64))?;
