@@ -40,6 +40,7 @@ async fn request_policies_take_effect() {
 #[ignore = "needs Envoy"]
 async fn config_changes_do_not_disrupt_unrelated_traffic() {
     let fixture = PolicyFixture::start(&["east"]).await;
+    hitless_update::new_policies_apply_to_open_connection(&fixture).await;
     hitless_update::rate_limit_counter_survives_unrelated_changes(&fixture).await;
     hitless_update::tcp_connection_survives_route_change(&fixture).await;
     hitless_update::rate_limit_applies_to_wildcard_hosts_with_scoped_routes(&fixture).await;
@@ -50,6 +51,7 @@ async fn config_changes_do_not_disrupt_unrelated_traffic() {
 #[ignore = "needs Envoy"]
 async fn gateway_defaults_apply_without_policies() {
     let fixture = PolicyFixture::start(&["east"]).await;
+    defaults::cluster_gets_traffic_stats_with_first_request(&fixture).await;
     defaults::only_safe_requests_are_retried_after_sending(&fixture).await;
     defaults::per_try_timeout_retries_only_safe_requests_by_default(&fixture).await;
     defaults::long_running_requests_do_not_block_new_ones(&fixture).await;

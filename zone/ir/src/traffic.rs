@@ -53,6 +53,10 @@ pub struct Retry {
     /// [`Self::SAFE_METHOD_CONDITION`].
     #[serde(skip_serializing_if = "is_default")]
     pub safe_methods: bool,
+    /// Whether retries move to other zones, which otherwise get no requests while the local zone is
+    /// preferred and healthy.
+    #[serde(skip_serializing_if = "is_default")]
+    pub zone_failover: bool,
     /// The response statuses for the condition `retriable-status-codes`.
     #[serde(skip_serializing_if = "is_default")]
     pub status_codes: Vec<u32>,

@@ -112,6 +112,13 @@ pub struct UpstreamView {
     pub missing_secrets: MissingSecretPolicy,
 }
 
+impl UpstreamView {
+    /// Returns whether endpoints in other zones get traffic only when the local ones are unhealthy.
+    pub fn prefers_local_zone(&self) -> bool {
+        self.mesh.prefers_local_zone() && !self.zone.is_empty()
+    }
+}
+
 /// How to handle a referenced secret that does not exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MissingSecretPolicy {

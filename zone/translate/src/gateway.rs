@@ -284,6 +284,7 @@ fn can_reuse_cache(previous: &GatewayGroupView, view: &GatewayGroupView) -> bool
         && previous.upstreams.mesh.name == view.upstreams.mesh.name
         && previous.upstreams.zone == view.upstreams.zone
         && previous.upstreams.ipv6 == view.upstreams.ipv6
+        && previous.upstreams.prefers_local_zone() == view.upstreams.prefers_local_zone()
 }
 
 /// Returns the collector of a tracing backend, or reports why the backend is invalid.

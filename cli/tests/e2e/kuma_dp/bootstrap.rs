@@ -16,7 +16,7 @@ use crate::recorded::{load_recording, text};
 
 /// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
 /// reason.
-const INTENTIONAL_DIFFERENCES: [(&str, &str); 8] = [
+const INTENTIONAL_DIFFERENCES: [(&str, &str); 9] = [
     (
         "dynamicResources.adsConfig.grpcServices.0.envoyGrpc.retryPolicy",
         "proxies reconnect within seconds after a zone restarts",
@@ -29,6 +29,10 @@ const INTENTIONAL_DIFFERENCES: [(&str, &str); 8] = [
     (
         "clusterManager",
         "load reports are used to detect unhealthy endpoints",
+    ),
+    (
+        "deferredStatOptions",
+        "unused clusters need no traffic stats",
     ),
     (
         "statsConfig",

@@ -55,6 +55,30 @@ async fn start_crashing_service(address: SocketAddr) -> Arc<AtomicUsize> {
     attempts
 }
 
+/// Envoy lists an unused cluster and its endpoints, but has not allocated its traffic stats.
+pub(super) async fn cluster_gets_traffic_stats_with_first_request(fixture: &PolicyFixture) {
+    let admin = async |path| fixture.playground.envoy_admin("east", path).await.unwrap();
+    let traffic = "/stats?filter=^cluster.unused-.*upstream_rq_total$";
+    let backend = fixture.start_backend(5030).await;
+    fixture.register("unused", "unused", "http", &backend).await;
+    fixture
+        .apply_route("unused", "/unused", &["kuma.io/service: unused"])
+        .await;
+    wait_until("Envoy lists the endpoint", DEADLINE, || async {
+        let clusters = admin("/clusters").await;
+        let is_listed = clusters.contains(&format!("{}::health_flags::healthy", backend.address));
+        is_listed.then_some(()).ok_or(clusters)
+    })
+    .await
+    .unwrap();
+    assert_eq!(admin(traffic).await, "");
+    fixture.wait_for_status_code("/unused", 200).await;
+    assert_ne!(admin(traffic).await, "");
+    assert_eq!(admin("/stats?filter=vcluster").await, "");
+    fixture.delete("meshgatewayroute", "unused").await;
+    fixture.deregister("unused").await;
+}
+
 pub(super) async fn only_safe_requests_are_retried_after_sending(fixture: &PolicyFixture) {
     let address = SocketAddr::from((fixture.address(), 5011));
     let attempts = start_crashing_service(address).await;

@@ -34,6 +34,42 @@ pub(super) async fn policy_changes_do_not_modify_listeners(fixture: &PolicyFixtu
     fixture.delete("proxytemplate", "edge").await;
 }
 
+/// The filters of both policies are disabled when the connection opens.
+pub(super) async fn new_policies_apply_to_open_connection(fixture: &PolicyFixture) {
+    let selectors = "mesh: default\nname: open\nsources: [{match: {kuma.io/service: '*'}}]\n\
+                     destinations: [{match: {kuma.io/service: '*', kuma.io/protocol: http}}]";
+    let mut stream = TcpStream::connect((fixture.address(), 8080)).await.unwrap();
+    assert_eq!(status(&mut stream).await, "200");
+    let before = listener_stats(fixture).await;
+
+    let abort = "conf: {abort: {httpStatus: 418, percentage: 100}}";
+    fixture
+        .apply(&format!("type: FaultInjection\n{selectors}\n{abort}"))
+        .await;
+    assert_eq!(status(&mut stream).await, "418");
+    fixture.delete("faultinjection", "open").await;
+
+    let replacements = [
+        ("requests: 3", "requests: 1"),
+        ("interval: 10s", "interval: 1h"),
+    ];
+    fixture.apply_modified("rate-limit", &replacements).await;
+    assert_eq!(status(&mut stream).await, "200");
+    assert_eq!(status(&mut stream).await, "429");
+    fixture.delete("ratelimit", "demo-app").await;
+
+    assert_eq!(status(&mut stream).await, "200");
+    assert_eq!(listener_stats(fixture).await, before);
+}
+
+/// Sends a HEAD request, whose response has no body, and returns the status code.
+async fn status(stream: &mut TcpStream) -> String {
+    let response = exchange(stream, "HEAD / HTTP/1.1\r\nhost: foo.example.com\r\n\r\n")
+        .await
+        .unwrap();
+    response.split(' ').nth(1).unwrap().to_owned()
+}
+
 /// Returns a RateLimit for another service.
 fn other_limit(requests: u32) -> String {
     format!(
@@ -165,17 +201,20 @@ async fn connect(listener: SocketAddr) -> Result<TcpStream, String> {
 }
 
 async fn send_request(stream: &mut TcpStream, path: &str) -> Result<(), String> {
-    let exchange = async {
-        let request = format!("GET {path} HTTP/1.1\r\nhost: a.example.com\r\n\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        let mut response = Vec::new();
-        while !response.ends_with(b"\r\n\r\n") {
-            response.push(stream.read_u8().await?);
-        }
-        std::io::Result::Ok(response)
-    };
-    let response = exchange.await.map_err(|error| error.to_string())?;
-    let response = String::from_utf8_lossy(&response);
+    let request = format!("GET {path} HTTP/1.1\r\nhost: a.example.com\r\n\r\n");
+    let response = exchange(stream, &request)
+        .await
+        .map_err(|error| error.to_string())?;
     let is_ok = response.starts_with("HTTP/1.1 200");
-    is_ok.then_some(()).ok_or_else(|| response.into_owned())
+    is_ok.then_some(()).ok_or(response)
+}
+
+/// Sends a request and returns the head of the response.
+async fn exchange(stream: &mut TcpStream, request: &str) -> std::io::Result<String> {
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
+        response.push(stream.read_u8().await?);
+    }
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }

@@ -15,7 +15,6 @@ use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::extensions::compression::gzip::compressor::v3::Gzip;
 use torii_proto::envoy::extensions::filters::http::compressor::v3::Compressor;
 use torii_proto::envoy::extensions::filters::http::compressor::v3::compressor::ResponseDirectionConfig;
-use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
     PathWithEscapedSlashesAction, RouteSpecifier, UpgradeConfig,
@@ -198,17 +197,12 @@ fn default_host(hostname: &str, address: &str) -> String {
 /// Returns the HTTP filters in order, with the policy filters before the router.
 ///
 /// The list does not depend on which policies exist, because adding or removing a filter would
-/// drain all connections on the port.
+/// drain all connections on the port. A disabled filter costs nothing until a route configures it.
 fn http_filters(downstream: DownstreamKind) -> Vec<HttpFilter> {
     let filter = |name: &str, config: Any| HttpFilter {
         name: name.to_owned(),
         config_type: Some(ConfigType::TypedConfig(config)),
         ..HttpFilter::default()
-    };
-    // Has no effect unless a route configures a token bucket.
-    let rate_limit = LocalRateLimit {
-        stat_prefix: "rate_limit".to_owned(),
-        ..LocalRateLimit::default()
     };
     let compressor = Compressor {
         compressor_library: Some(TypedExtensionConfig {
@@ -227,7 +221,7 @@ fn http_filters(downstream: DownstreamKind) -> Vec<HttpFilter> {
     // First, so that denied requests do not count against a rate limit.
     let permission = (downstream == DownstreamKind::EnvoyOnly).then(permission::filter);
     let others = [
-        filter(rate_limit::FILTER, wire::any(&rate_limit)),
+        rate_limit::filter(),
         filter("gzip-compress", wire::any(&compressor)),
         fault_injection::filter(),
         filter("envoy.filters.http.router", wire::any(&Router::default())),

@@ -42,7 +42,7 @@ pub(super) fn encode_config_head(name: &str, tags: &str) -> Vec<u8> {
         ignore_port_in_host_matching: true,
         // Header mutations of a route take precedence over those of its virtual host.
         most_specific_header_mutations_wins: true,
-        request_headers_to_add: vec![tags::header(tags), retry::safe_method_header()],
+        request_headers_to_add: vec![tags::header(tags)],
         response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         // A route may reference a missing cluster. Its requests then fail with 500, instead of
         // Envoy rejecting the whole route configuration.
@@ -61,7 +61,7 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
         TlsRequirementType::None
     };
     let allowed_clients = host.allowed_clients.iter();
-    VirtualHost {
+    let mut message = VirtualHost {
         // At most one key, which encodes deterministically.
         typed_per_filter_config: allowed_clients
             .map(|allowed| (permission::FILTER.to_owned(), permission::config(allowed)))
@@ -77,8 +77,19 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
             value: MAX_BUFFERED_BODY_BYTES,
         }),
         ..VirtualHost::default()
+    };
+    if host
+        .routes
+        .iter()
+        .any(|route| retries_safe_methods(&route.rule.action))
+    {
+        retry::retry_safe_methods(&mut message);
     }
-    .encode_to_vec()
+    message.encode_to_vec()
+}
+
+fn retries_safe_methods(action: &Action) -> bool {
+    matches!(action, Action::Forward(forward) if forward.traffic.retry.as_ref().is_some_and(|retry| retry.safe_methods))
 }
 
 /// The inputs for encoding a route, other than the route.
@@ -108,11 +119,7 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             let traffic = &forward.traffic;
             message.action = Some(EnvoyAction::Route(action::forward(forward, context)));
             tags::adjust_for_route(context.tags, forward, &mut message);
-            if traffic
-                .retry
-                .as_ref()
-                .is_none_or(|retry| !retry.safe_methods)
-            {
+            if !retries_safe_methods(&rule.action) {
                 message
                     .request_headers_to_add
                     .push(retry::override_header());

@@ -13,6 +13,7 @@ use crate::patch::edit::{PatchMatch, SnapshotEditor, decode, filter_lists, for_e
 use crate::patch::effect::Effect;
 use crate::patch::order;
 use crate::patch::resource::has_tags;
+use crate::policy::{fault_injection, rate_limit};
 use crate::resource::TypeUrl;
 
 /// A network filter or an HTTP filter.
@@ -170,9 +171,20 @@ pub(super) fn http(
     let operation = Operation::<HttpFilter>::parse(operation, value)?;
     change_listeners(edit, listeners, |listener| {
         for_each_manager(listener, |manager| {
-            operation.apply(&mut manager.http_filters, name)
+            let effect = operation.apply(&mut manager.http_filters, name)?;
+            enable_policy_filters(&mut manager.http_filters);
+            Ok(effect)
         })
     })
+}
+
+/// Enables the filters that are otherwise disabled until a route configures them. A patch can
+/// configure them for all routes, or add a filter that changes the route after Envoy has selected
+/// the request's filters.
+fn enable_policy_filters(filters: &mut [HttpFilter]) {
+    for filter in filters {
+        filter.disabled &= ![rate_limit::FILTER, fault_injection::FILTER].contains(&&*filter.name);
+    }
 }
 
 fn change_listeners(

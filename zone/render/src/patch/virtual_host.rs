@@ -18,6 +18,7 @@ use crate::patch::edit::{
     PatchMatch, PatchedResources, SnapshotEditor, canonical, decode, for_each_manager,
 };
 use crate::patch::effect::Effect;
+use crate::policy::retry;
 use crate::resource::TypeUrl;
 
 const MESSAGE: &str = "envoy.config.route.v3.VirtualHost";
@@ -62,6 +63,7 @@ impl Operation {
                     let body = patch.apply(&host.encode_to_vec());
                     if let Some(body) = body.map_err(|error| error.to_string())? {
                         *host = decode(&body)?;
+                        retry::release_virtual_clusters(host);
                         changed = true;
                     }
                 }

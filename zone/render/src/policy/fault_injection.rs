@@ -16,11 +16,12 @@ use crate::{fractional_percent, wire};
 /// Name of the HTTP filter, and the key of its per-route configuration.
 pub(crate) const FILTER: &str = "envoy.filters.http.fault";
 
-/// Builds the HTTP filter, which goes before the router. It has no effect on routes without faults.
+/// Builds the HTTP filter, which goes before the router. It is disabled on routes without faults.
 pub(crate) fn filter() -> HttpFilter {
     HttpFilter {
         name: FILTER.to_owned(),
         config_type: Some(ConfigType::TypedConfig(wire::any(&HttpFault::default()))),
+        disabled: true,
         ..HttpFilter::default()
     }
 }

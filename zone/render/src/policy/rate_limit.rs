@@ -6,6 +6,8 @@
 use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::RuntimeFractionalPercent;
 use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
 use torii_proto::envoy::r#type::v3::fractional_percent::DenominatorType;
 use torii_proto::envoy::r#type::v3::{FractionalPercent, HttpStatus, TokenBucket};
 
@@ -15,6 +17,20 @@ use crate::{header, wire};
 pub(crate) const FILTER: &str = "envoy.filters.http.local_ratelimit";
 /// Key for the RateLimit policy's name in a route's metadata, in the filter's namespace.
 pub(crate) const POLICY_KEY: &str = "policy";
+
+/// Builds the HTTP filter. It is disabled except on routes that configure a token bucket.
+pub(crate) fn filter() -> HttpFilter {
+    let config = LocalRateLimit {
+        stat_prefix: "rate_limit".to_owned(),
+        ..LocalRateLimit::default()
+    };
+    HttpFilter {
+        name: FILTER.to_owned(),
+        config_type: Some(ConfigType::TypedConfig(wire::any(&config))),
+        disabled: true,
+        ..HttpFilter::default()
+    }
+}
 
 /// Builds the per-route filter configuration.
 pub(crate) fn config(limit: &ir::RateLimit) -> LocalRateLimit {

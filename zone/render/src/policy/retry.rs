@@ -12,7 +12,9 @@ use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::config::route::v3::retry_policy::{
     RetryBackOff, RetryHostPredicate, RetryPriority, retry_host_predicate, retry_priority,
 };
-use torii_proto::envoy::config::route::v3::{HeaderMatcher, RetryPolicy};
+use torii_proto::envoy::config::route::v3::{
+    HeaderMatcher, RetryPolicy, VirtualCluster, VirtualHost,
+};
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -24,6 +26,8 @@ use crate::{header, unsent, wire};
 const RETRY_ON_HEADER: &str = "x-envoy-retry-on";
 /// A condition that Envoy does not recognize and therefore ignores.
 const RETRY_ON_NONE: &str = "none";
+/// The name of the request's virtual cluster. It is empty if there is none.
+const VIRTUAL_CLUSTER_NAME: &str = "%VIRTUAL_CLUSTER_NAME%";
 
 /// The condition for requests that were not sent because the connection failed.
 const CONNECT_FAILURE: &str = "connect-failure";
@@ -35,23 +39,67 @@ const UPDATE_FREQUENCY_FIELD: u32 = 1;
 /// Maximum number of attempts to select an endpoint that has not been tried yet.
 const MAX_HOST_SELECTION_ATTEMPTS: i64 = 5;
 
-/// Returns the header that adds retry conditions to requests with safe methods. It is set once per
-/// route configuration.
-pub(crate) fn safe_method_header() -> HeaderValueOption {
-    // Other methods get an empty value, which Envoy does not add.
-    let conditions = format!(
-        "%CEL(request.method in ['{}'] ? '{}' : '')%",
-        ir::Retry::SAFE_METHODS.join("', '"),
-        ir::Retry::SAFE_METHOD_CONDITION
-    );
-    header::option(
-        RETRY_ON_HEADER,
-        &conditions,
-        HeaderAppendAction::AddIfAbsent,
-    )
+/// Makes a virtual host add the retry condition to requests with safe methods.
+///
+/// A virtual cluster matches those methods, and its name is the condition. The header copies that
+/// name, which costs less per request than a CEL expression (decision 012).
+pub(crate) fn retry_safe_methods(host: &mut VirtualHost) {
+    host.virtual_clusters.extend(safe_method_clusters());
+    host.request_headers_to_add
+        .push(condition_header(VIRTUAL_CLUSTER_NAME));
 }
 
-/// Returns the header that overrides [`safe_method_header`] on a route whose policies fully specify
+/// Replaces the virtual clusters of [`retry_safe_methods`] with a CEL expression if a patch has
+/// changed the list. A request belongs to only one virtual cluster, so the user's would not get
+/// the requests with safe methods, and their names would be read as retry conditions.
+pub(crate) fn release_virtual_clusters(host: &mut VirtualHost) {
+    let (clusters, header) = (
+        safe_method_clusters(),
+        condition_header(VIRTUAL_CLUSTER_NAME),
+    );
+    if host.virtual_clusters == clusters {
+        return;
+    }
+    host.virtual_clusters
+        .retain(|cluster| !clusters.contains(cluster));
+    if let Some(header) = host
+        .request_headers_to_add
+        .iter_mut()
+        .find(|other| **other == header)
+    {
+        // Other methods get an empty value, which Envoy does not add.
+        *header = condition_header(&format!(
+            "%CEL(request.method in ['{}'] ? '{}' : '')%",
+            ir::Retry::SAFE_METHODS.join("', '"),
+            ir::Retry::SAFE_METHOD_CONDITION
+        ));
+    }
+}
+
+/// Returns one virtual cluster per safe method. Exact matches cost less than one regex.
+fn safe_method_clusters() -> [VirtualCluster; 3] {
+    ir::Retry::SAFE_METHODS.map(|name| VirtualCluster {
+        name: ir::Retry::SAFE_METHOD_CONDITION.to_owned(),
+        headers: vec![method(name)],
+    })
+}
+
+fn condition_header(format: &str) -> HeaderValueOption {
+    header::option(RETRY_ON_HEADER, format, HeaderAppendAction::AddIfAbsent)
+}
+
+fn method(name: &str) -> HeaderMatcher {
+    HeaderMatcher {
+        name: ":method".to_owned(),
+        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
+            match_pattern: Some(MatchPattern::Exact(name.to_owned())),
+            ..StringMatcher::default()
+        })),
+        ..HeaderMatcher::default()
+    }
+}
+
+/// Returns the header that overrides [`retry_safe_methods`] on a route whose policies fully specify
 /// its retries.
 pub(crate) fn override_header() -> HeaderValueOption {
     header::option(
@@ -63,14 +111,6 @@ pub(crate) fn override_header() -> HeaderValueOption {
 
 /// Builds the retry policy of a route or virtual host.
 pub(crate) fn policy(retry: &ir::Retry) -> RetryPolicy {
-    let method = |name: &String| HeaderMatcher {
-        name: ":method".to_owned(),
-        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
-            match_pattern: Some(MatchPattern::Exact(name.clone())),
-            ..StringMatcher::default()
-        })),
-        ..HeaderMatcher::default()
-    };
     let mut retry_on: Vec<&str> = retry.retry_on.iter().map(String::as_str).collect();
     let retries_unsent = retry_on.contains(&CONNECT_FAILURE);
     if retries_unsent && !retry_on.contains(&RETRIABLE_HEADERS) {
@@ -79,7 +119,10 @@ pub(crate) fn policy(retry: &ir::Retry) -> RetryPolicy {
     RetryPolicy {
         retry_on: retry_on.join(","),
         retriable_headers: retries_unsent.then(unsent::matcher).into_iter().collect(),
-        retry_priority: Some(previous_priorities(retry.retries.unwrap_or(1))),
+        // Envoy creates the plugin for every request, even for a cluster with one priority.
+        retry_priority: retry
+            .zone_failover
+            .then(|| previous_priorities(retry.retries.unwrap_or(1))),
         num_retries: retry.retries.and_then(wire::uint32),
         per_try_timeout: retry.per_try_timeout.map(wire::duration),
         retry_back_off: retry.back_off.map(|back_off| RetryBackOff {
@@ -87,7 +130,7 @@ pub(crate) fn policy(retry: &ir::Retry) -> RetryPolicy {
             max_interval: back_off.max.map(wire::duration),
         }),
         retriable_status_codes: retry.status_codes.clone(),
-        retriable_request_headers: retry.methods.iter().map(method).collect(),
+        retriable_request_headers: retry.methods.iter().map(|name| method(name)).collect(),
         // Otherwise, with two endpoints, half of the retries would go to the one that just failed.
         retry_host_predicate: vec![previous_hosts_predicate()],
         host_selection_retry_max_attempts: MAX_HOST_SELECTION_ATTEMPTS,

@@ -121,7 +121,7 @@ fn outbound_routes_to_service_endpoints() {
         })
     );
     assert_eq!(
-        route_config["requestHeadersToAdd"][1]["header"]["key"],
+        route_config["virtualHosts"][0]["requestHeadersToAdd"][0]["header"]["key"],
         "x-envoy-retry-on"
     );
     let host = &route_config["virtualHosts"][0];

@@ -17,7 +17,7 @@ use torii_resource::{Resource, Stamp};
 use crate::kuma_form::to_kuma_form;
 use crate::support::{parse_resources, render_gateway_proxy, resources_as_json};
 use differences::DIFFERENCES;
-use differences::failover::{FAILOVER, eject_on_unsent_requests};
+use differences::failover::{FAILOVER, eject_on_unsent_requests, retry_safe_methods};
 
 /// Renames route configurations as in Kuma 2.6 and later, where `*` stands for all hosts of an HTTP
 /// listener (gateway-xds §1.6).
@@ -113,6 +113,7 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
             .filter(|item| item.apply(&name, &mut kuma));
         applied.extend(applicable.map(|item| item.reason));
         eject_on_unsent_requests(&mut kuma);
+        retry_safe_methods(&mut kuma);
         rename_routes(&mut kuma);
         mask_secrets(&mut kuma);
         mask_secrets(&mut actual);

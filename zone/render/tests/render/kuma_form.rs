@@ -12,8 +12,7 @@ const TAGS_HEADER: &str = "x-kuma-tags";
 pub(crate) fn to_kuma_form(route_config: &mut Value) {
     let route_config = route_config.as_object_mut().unwrap();
     route_config.remove("mostSpecificHeaderMutationsWins");
-    let headers = route_config["requestHeadersToAdd"].as_array_mut().unwrap();
-    let mut tags = json!([headers.remove(0)]);
+    let mut tags = route_config.remove("requestHeadersToAdd").unwrap();
     tags[0].as_object_mut().unwrap().remove("appendAction");
     for host in route_config["virtualHosts"].as_array_mut().unwrap() {
         let retry = host.as_object_mut().unwrap().remove("retryPolicy");

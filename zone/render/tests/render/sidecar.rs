@@ -127,22 +127,27 @@ fn rbac(rules: Value) -> Value {
     )
 }
 
+fn disabled(mut filter: Value) -> Value {
+    filter["disabled"] = json!(true);
+    filter
+}
+
 /// Returns the no-op fault filter that is present without any policy.
 fn noop_fault_filter() -> Value {
-    typed_filter(
+    disabled(typed_filter(
         "envoy.filters.http.fault",
         "envoy.extensions.filters.http.fault.v3.HTTPFault",
         json!({}),
-    )
+    ))
 }
 
 /// Returns the no-op rate limit filter that is present without any policy.
 fn noop_rate_limit_filter() -> Value {
-    typed_filter(
+    disabled(typed_filter(
         "envoy.filters.http.local_ratelimit",
         "envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit",
         json!({"statPrefix": "rate_limit"}),
-    )
+    ))
 }
 
 /// Otherwise requests for the application would go to the instances of that service.

@@ -7,6 +7,8 @@ mod cross_zone;
 mod edge;
 mod external_tls;
 mod network;
+mod on_demand;
+mod retries;
 
 const MTLS: &str = "mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}";
 

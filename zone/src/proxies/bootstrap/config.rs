@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use serde_json::{Map, Value, json};
 
 use torii_ads::access_log_path;
+use torii_ir::Retry;
 
 use super::request::BootstrapRequest;
 use super::stats_tags;
@@ -81,8 +82,12 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
             "cdsConfig": { "ads": {}, "initialFetchTimeout": "0s", "resourceApiVersion": "V3" },
             "ldsConfig": { "ads": {}, "initialFetchTimeout": "0s", "resourceApiVersion": "V3" },
         },
-        // Load reports are used to detect unreachable endpoints (decision 008).
+        // A cluster gets its traffic stats, and its state on a worker, when it is first used.
+        "deferredStatOptions": { "enableDeferredCreationStats": true },
+        "statsConfig": { "statsMatcher": { "exclusionList": { "patterns": excluded_stats() } } },
         "clusterManager": {
+            "enableDeferredClusterCreation": true,
+            // Load reports are used to detect unreachable endpoints (decision 008).
             "loadStatsConfig": {
                 "apiType": "GRPC",
                 "transportApiVersion": "V3",
@@ -133,9 +138,16 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
             });
         }
         // Gateways have no stats tags (decision 012).
-        document["statsConfig"] = json!({ "statsTags": stats_tags::all() });
+        document["statsConfig"]["statsTags"] = json!(stats_tags::all());
     }
     document
+}
+
+/// Returns patterns for the stats of the virtual clusters that select the requests to retry
+/// (decision 012). Envoy puts all remaining requests in the virtual cluster `other`.
+fn excluded_stats() -> [Value; 2] {
+    [Retry::SAFE_METHOD_CONDITION, "other"]
+        .map(|name| json!({ "contains": format!(".vcluster.{name}.") }))
 }
 
 fn admin(port: u32) -> Value {

@@ -147,8 +147,9 @@ impl CachedVirtualHost {
         insert_sorted(&mut node.routes, added);
         let has_routes = !node.routes.is_empty();
         node.fallback = (!has_routes).then_some(Fallback::NotFound);
+        let zone_failover = context.view.upstreams.prefers_local_zone();
         node.common_retry = has_routes
-            .then(|| policies::common_retry(&self.policies))
+            .then(|| policies::common_retry(&self.policies, zone_failover))
             .flatten();
         self.notes = find_notes(&self.host, context);
         true

@@ -29,6 +29,7 @@ pub(crate) struct PolicyTarget<'a> {
 pub(crate) fn route(
     policies: &ListenerPolicies,
     backends: &[PolicyTarget<'_>],
+    zone_failover: bool,
     table: &str,
     report: &mut Diagnostics,
 ) -> ir::TrafficPolicy {
@@ -51,8 +52,13 @@ pub(crate) fn route(
     ir::TrafficPolicy {
         request_timeout: Some(timeouts.request),
         stream_idle_timeout: Some(timeouts.stream_idle),
-        retry: retry_protocol(backends)
-            .and_then(|protocol| retry::for_route(&layers::<Retry>(policies, backends), protocol)),
+        retry: retry_protocol(backends).and_then(|protocol| {
+            retry::for_route(
+                &layers::<Retry>(policies, backends),
+                protocol,
+                zone_failover,
+            )
+        }),
         rate_limit: rate_limit_policy(policies, backends)
             .and_then(|policy| valid(rate_limit::translate(policy), &policy.key, table, report)),
         fault: fault_injection_policy(policies, backends).and_then(|policy| {
@@ -137,10 +143,10 @@ pub(crate) fn tcp<'a>(
 
 /// Returns the retry policy of a virtual host. This is the policy for services that no policy names
 /// explicitly, so it covers most routes.
-pub(crate) fn common_retry(policies: &ListenerPolicies) -> Option<ir::Retry> {
+pub(crate) fn common_retry(policies: &ListenerPolicies, zone_failover: bool) -> Option<ir::Retry> {
     let any = Tags::from([(SERVICE.to_owned(), ANY.to_owned())]);
     let layers = policy::layers_for_destination(&policies.of_kind::<Retry>(), &any);
-    retry::for_route(&layers, Protocol::Http)
+    retry::for_route(&layers, Protocol::Http, zone_failover)
 }
 
 /// Returns the protocol whose retry settings apply to an HTTP route.

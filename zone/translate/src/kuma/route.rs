@@ -176,7 +176,14 @@ fn traffic_policy(
         protocol: destination_info(context.upstreams, destination).protocol,
     });
     let targets: Vec<_> = targets.collect();
-    policies::route(&context.listener.policies, &targets, context.table, report)
+    let zone_failover = context.upstreams.prefers_local_zone();
+    policies::route(
+        &context.listener.policies,
+        &targets,
+        zone_failover,
+        context.table,
+        report,
+    )
 }
 
 fn match_field(rule: usize, index: usize) -> String {

@@ -26,9 +26,13 @@ const RETRY_ON_STATUS_CODES: &str = "retriable-status-codes";
 
 /// Returns the retries of a route whose backends all use `protocol`, or `None` if nothing is
 /// retried. `policies` must be ordered from most to least specific. Unlike in Kuma, HTTP/2 uses the
-/// HTTP settings (policies §9.1, 5).
-pub fn for_route(policies: &[&Policy<Retry>], protocol: Protocol) -> Option<ir::Retry> {
-    match protocol {
+/// HTTP settings (policies §9.1, 5). `zone_failover` is whether a backend prefers the local zone.
+pub fn for_route(
+    policies: &[&Policy<Retry>],
+    protocol: Protocol,
+    zone_failover: bool,
+) -> Option<ir::Retry> {
+    let retry = match protocol {
         Protocol::Http | Protocol::Http2 => {
             let (sections, sources) = sections(policies, "conf.http", |conf| conf.http.as_ref());
             for_http(&sections, sources)
@@ -38,7 +42,11 @@ pub fn for_route(policies: &[&Policy<Retry>], protocol: Protocol) -> Option<ir::
             for_grpc(&sections, sources)
         }
         Protocol::Tcp | Protocol::Kafka => None,
-    }
+    };
+    Some(ir::Retry {
+        zone_failover,
+        ..retry?
+    })
 }
 
 /// Returns the TCP proxy's maximum number of connection attempts, which is at least 1 if set.
@@ -178,6 +186,7 @@ fn merge_settings(
         retries,
         retry_on: Vec::new(),
         safe_methods: false,
+        zone_failover: false,
         status_codes: Vec::new(),
         methods: Vec::new(),
         per_try_timeout: per_try_timeout.and_then(ir::Duration::nonzero),

@@ -26,7 +26,7 @@ pub fn endpoints(
     report: &mut Diagnostics,
 ) -> Endpoints {
     let endpoints = addresses(upstream, (cluster, destination), kind, report);
-    let prefers_zone = upstream.mesh.prefers_local_zone() && !upstream.zone.is_empty();
+    let prefers_zone = upstream.prefers_local_zone();
     let reason = || no_endpoints_reason(upstream, ServiceInfo::lookup(upstream, destination));
     Endpoints {
         preferred_zone: prefers_zone.then(|| upstream.zone.clone()),

@@ -9,7 +9,6 @@ use torii_proto::envoy::config::route::v3::{
     Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost,
 };
 use torii_proto::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
-use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
     ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails, UpgradeConfig,
@@ -90,12 +89,7 @@ fn filters(protocol: Protocol, rules: &InboundPolicies) -> Vec<HttpFilter> {
         let name = format!("{}.{}", fault_injection::FILTER, n + 2);
         filter(&name, wire::any(faults))
     }));
-    // Has no effect except on routes that configure a token bucket.
-    let limit = LocalRateLimit {
-        stat_prefix: "rate_limit".to_owned(),
-        ..LocalRateLimit::default()
-    };
-    filters.push(filter(rate_limit::FILTER, wire::any(&limit)));
+    filters.push(rate_limit::filter());
     filters.push(filter(
         "envoy.filters.http.router",
         wire::any(&Router::default()),

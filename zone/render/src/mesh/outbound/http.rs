@@ -14,7 +14,6 @@ use torii_proto::envoy::config::route::v3::{
     HeaderMatcher, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, WeightedCluster,
 };
 use torii_proto::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
-use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
     RouteSpecifier, UpgradeConfig,
@@ -80,14 +79,7 @@ fn filters(settings: &OutboundSettings<'_>) -> Vec<HttpFilter> {
     });
     // Present wherever a RateLimit could apply, because adding the filter later would drain the
     // listener's connections.
-    let limit = (settings.external || settings.limit.is_some()).then(|| {
-        // Has no effect except on routes that configure a token bucket.
-        let limit = LocalRateLimit {
-            stat_prefix: "rate_limit".to_owned(),
-            ..LocalRateLimit::default()
-        };
-        filter(rate_limit::FILTER, wire::any(&limit))
-    });
+    let limit = (settings.external || settings.limit.is_some()).then(rate_limit::filter);
     let router = filter("envoy.filters.http.router", wire::any(&Router::default()));
     stats.into_iter().chain(limit).chain([router]).collect()
 }
@@ -117,29 +109,25 @@ fn routes(
         route.typed_per_filter_config.extend(limit);
     }
     let overwrite = HeaderAppendAction::OverwriteIfExistsOrAdd;
-    let mut headers = vec![header::option(
-        source::HEADER,
-        settings.tags_header,
-        overwrite,
-    )];
-    if settings
-        .retry
-        .as_ref()
-        .is_some_and(|retry| retry.safe_methods)
-    {
-        headers.push(retry::safe_method_header());
-    }
-    let host = VirtualHost {
+    let tags = header::option(source::HEADER, settings.tags_header, overwrite);
+    let mut host = VirtualHost {
         name: outbound.service.to_owned(),
         domains: vec!["*".to_owned()],
         routes,
         retry_policy: settings.retry.as_ref().map(retry::policy),
         ..VirtualHost::default()
     };
+    if settings
+        .retry
+        .as_ref()
+        .is_some_and(|retry| retry.safe_methods)
+    {
+        retry::retry_safe_methods(&mut host);
+    }
     RouteConfiguration {
         name: format!("outbound:{}", outbound.service),
         virtual_hosts: vec![host],
-        request_headers_to_add: headers,
+        request_headers_to_add: vec![tags],
         response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         validate_clusters: Some(BoolValue { value: false }),
         ..RouteConfiguration::default()

@@ -255,12 +255,13 @@ impl<'a> OutboundParams<'a> {
         let services = target.destinations().map(WeightedDestination::service);
         rendered.services = services.map(Arc::from).collect();
         let protocol = self.resolver.protocol(&target);
-        let mut external = false;
+        let (mut external, mut zone_failover) = (false, false);
         for weighted in target.destinations() {
             let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
                 continue;
             };
             external |= info.kind == UpstreamKind::External;
+            zone_failover |= upstream.prefers_local_zone();
             let policy_source = PolicySource::Outbound {
                 policies: self.resolver.policies,
                 service: outbound.service,
@@ -302,7 +303,7 @@ impl<'a> OutboundParams<'a> {
         let settings = OutboundSettings {
             protocol,
             timeouts: Timeouts::for_sidecar(&timeouts, protocol),
-            retry: retry::for_route(&retries, protocol),
+            retry: retry::for_route(&retries, protocol, zone_failover),
             max_connect_attempts: retry::max_connect_attempts(&retries)
                 .map(|attempts| attempts.value),
             limit: is_rate_limited

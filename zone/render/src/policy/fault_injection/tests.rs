@@ -113,6 +113,7 @@ fn filter_has_no_faults_by_default() {
         message(&filter()),
         json!({
             "name": "envoy.filters.http.fault",
+            "disabled": true,
             "typedConfig": { "@type": "type.googleapis.com/envoy.extensions.filters.http.fault.v3.HTTPFault" },
         })
     );

@@ -15,7 +15,7 @@ fn retries(confs: &[&str], protocol: Protocol) -> Option<Retry> {
         .iter()
         .map(|conf| policy::<kinds::Retry>(conf))
         .collect();
-    for_route(&policies.iter().collect::<Vec<_>>(), protocol)
+    for_route(&policies.iter().collect::<Vec<_>>(), protocol, true)
 }
 
 /// Returns the retry policy as JSON, without the fields for host selection and failover.

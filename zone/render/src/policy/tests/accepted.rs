@@ -110,14 +110,12 @@ fn bootstrap(log: &Path) -> Value {
             "typedConfig": { "@type": format!("type.googleapis.com/envoy.extensions.filters.http.{message}") },
         })
     };
-    let mut limiter = filter(rate_limit::FILTER, "local_ratelimit.v3.LocalRateLimit");
-    limiter["typedConfig"]["statPrefix"] = json!("rate_limit");
     let manager = json!({
         "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
         "statPrefix": "http",
         "routeConfig": message(&routes::all()),
         "httpFilters": [
-            limiter,
+            message(&rate_limit::filter()),
             message(&fault_injection::filter()),
             filter("envoy.filters.http.router", "router.v3.Router"),
         ],

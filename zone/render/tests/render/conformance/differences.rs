@@ -46,7 +46,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
         field: "httpFilters",
         kuma: "",
         torii: r#"[
-            {"name": "envoy.filters.http.local_ratelimit", "typedConfig": {
+            {"name": "envoy.filters.http.local_ratelimit", "disabled": true, "typedConfig": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit",
                 "statPrefix": "rate_limit"}},
             {"name": "gzip-compress", "typedConfig": {
@@ -54,7 +54,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
                 "compressorLibrary": {"name": "gzip", "typedConfig": {
                     "@type": "type.googleapis.com/envoy.extensions.compression.gzip.compressor.v3.Gzip"}},
                 "responseDirectionConfig": {"disableOnEtagHeader": true}}},
-            {"name": "envoy.filters.http.fault", "typedConfig": {
+            {"name": "envoy.filters.http.fault", "disabled": true, "typedConfig": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.fault.v3.HTTPFault"}},
             {"name": "envoy.filters.http.router", "typedConfig": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router"}}]"#,
@@ -239,15 +239,6 @@ pub(super) const DIFFERENCES: &[Difference] = &[
         kuma: "",
         torii: "[206]",
         reason: "defaults: partial content is not compressed",
-    },
-    Difference {
-        case: "",
-        path: "routes/*",
-        required_field: "name",
-        field: "requestHeadersToAdd",
-        kuma: "",
-        torii: r#"[{"appendAction": "ADD_IF_ABSENT", "header": {"key": "x-envoy-retry-on", "value": "%CEL(request.method in ['GET', 'HEAD', 'OPTIONS'] ? 'gateway-error' : '')%"}}]"#,
-        reason: "defaults: which requests are retried",
     },
     Difference {
         case: "",

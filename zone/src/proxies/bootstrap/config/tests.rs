@@ -77,11 +77,7 @@ fn ads_cluster_tries_all_addresses_of_hostname() {
 #[test]
 fn only_sidecars_get_stats_tags() {
     let document = |proxy_type| build_bootstrap(&request(), &settings("127.0.0.21", proxy_type));
-    assert!(
-        document(BootstrapProxyType::Gateway)
-            .get("statsConfig")
-            .is_none()
-    );
+    assert!(document(BootstrapProxyType::Gateway)["statsConfig"]["statsTags"].is_null());
     assert!(document(BootstrapProxyType::Sidecar)["statsConfig"]["statsTags"].is_array());
 }
 
@@ -103,7 +99,7 @@ fn ingress_has_no_mesh_and_sets_proxy_type() {
             .len(),
         1
     );
-    assert!(document.get("statsConfig").is_none());
+    assert!(document["statsConfig"]["statsTags"].is_null());
 }
 
 /// `kuma-dp` decodes the bootstrap before Envoy does, and does not know the tunnel extensions.

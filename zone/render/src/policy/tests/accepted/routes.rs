@@ -161,7 +161,7 @@ pub(super) fn all() -> RouteConfiguration {
     for policy in retries() {
         for protocol in [Protocol::Http, Protocol::Http2, Protocol::Grpc] {
             routes.push(route(|action| {
-                action.retry_policy = translate::retry::for_route(&[&policy], protocol)
+                action.retry_policy = translate::retry::for_route(&[&policy], protocol, true)
                     .as_ref()
                     .map(retry::policy);
             }));

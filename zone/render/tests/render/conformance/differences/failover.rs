@@ -43,15 +43,6 @@ pub(crate) const FAILOVER: &[Difference] = &[
         reason: "this policy does not list connect_failure",
     },
     Difference {
-        case: "",
-        path: "routes/*/virtualHosts/*/routes/*/route/retryPolicy",
-        required_field: "retryOn",
-        field: "retryPriority",
-        kuma: "",
-        torii: r#"{"name": "envoy.retry_priorities.previous_priorities", "typedConfig": {"@type": "type.googleapis.com/envoy.extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig", "updateFrequency": 2}}"#,
-        reason: "defaults: retries move to other zones",
-    },
-    Difference {
         case: "/26-gateway-route",
         path: "clusters/*/typedExtensionProtocolOptions/*/commonHttpProtocolOptions",
         required_field: "idleTimeout",
@@ -76,6 +67,25 @@ pub(crate) fn eject_on_unsent_requests(expected: &mut Value) {
                 json!({"errorMatcher": {"httpResponseHeadersMatch": headers}});
             cluster["outlierDetection"]["consecutive5xx"] = json!(3);
             cluster["outlierDetection"]["enforcingConsecutive5xx"] = json!(100);
+        }
+    }
+}
+
+/// Makes the virtual hosts whose routes have the default retry conditions also retry safe methods.
+pub(crate) fn retry_safe_methods(expected: &mut Value) {
+    let configs = expected["routes"].as_object_mut().unwrap().values_mut();
+    for host in configs.flat_map(|config| config["virtualHosts"].as_array_mut().unwrap()) {
+        let mut routes = host["routes"].as_array().unwrap().iter();
+        let default = "connect-failure,refused-stream,retriable-headers";
+        if routes.any(|route| route["route"]["retryPolicy"]["retryOn"] == default) {
+            let cluster = |method| {
+                let headers = json!([{"name": ":method", "stringMatch": {"exact": method}}]);
+                json!({"name": "gateway-error", "headers": headers})
+            };
+            host["virtualClusters"] = json!(["GET", "HEAD", "OPTIONS"].map(cluster));
+            let header = json!({"key": "x-envoy-retry-on", "value": "%VIRTUAL_CLUSTER_NAME%"});
+            host["requestHeadersToAdd"] =
+                json!([{"appendAction": "ADD_IF_ABSENT", "header": header}]);
         }
     }
 }
