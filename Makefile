@@ -69,6 +69,7 @@ make chaos-NAME  run a fault test:
   mutants        reintroduce known bugs into the store; the simulation must find each one
 
 make bench-NAME  run one benchmark:
+  dataplane      the CPU time per request and the memory of a gateway, against commit $(BEFORE) (TORII_BENCH_ONLY=key)
   xds            10,000 xDS streams on one zone (TORII_BENCH_STREAMS=n)
   store          the store against etcd $(ETCD_VERSION) (needs Go; TORII_BENCH_ONLY=race)
   wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
@@ -202,6 +203,7 @@ against = TORII_BENCH_AGAINST=$$(chaos/bench/build-commit $(1)) && export TORII_
 # The commit that the data plane and fleet benchmarks compare with.
 BEFORE := 2136824b
 
+bench-dataplane = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dataplane
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)

@@ -1,11 +1,11 @@
-//! Runs an Envoy against the baseline xDS server.
+//! Runs an Envoy without the agent, as a baseline.
 
 use std::error::Error;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// An Envoy process whose bootstrap holds only the address of its xDS server. Killed on drop.
+/// An Envoy process with one worker. Killed on drop.
 #[derive(Debug)]
 pub struct Envoy {
     pub child: Child,
@@ -18,9 +18,20 @@ impl Envoy {
     /// # Errors
     /// Fails if the bootstrap file cannot be written or the process cannot be spawned.
     pub fn start(binary: &Path, server: SocketAddr) -> Result<Self, Box<dyn Error>> {
+        Self::with_bootstrap(binary, &bootstrap(server))
+    }
+
+    /// Starts the Envoy at `binary` with this bootstrap.
+    ///
+    /// # Errors
+    /// See [`start`](Self::start).
+    pub fn with_bootstrap(
+        binary: &Path,
+        bootstrap: &serde_json::Value,
+    ) -> Result<Self, Box<dyn Error>> {
         let dir = tempfile::tempdir()?;
         let file = dir.path().join("bootstrap.json");
-        std::fs::write(&file, bootstrap(server).to_string())?;
+        std::fs::write(&file, bootstrap.to_string())?;
         let child = Command::new(binary)
             .arg("-c")
             .arg(&file)

@@ -176,17 +176,21 @@ fn send_request(
             connection.insert(stream)
         }
     };
-    let response = exchange(stream, request);
+    let response = stream
+        .write_all(request)
+        .and_then(|()| read_response(stream));
     if !matches!(&response, Ok((_, true))) {
         *connection = None;
     }
     response.map(|(response, _)| response)
 }
 
-/// Sends a request and returns the response and whether the connection stays open. Supports only
-/// what the measured gateways send: a body with `content-length`, or no body.
-fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<(BenchResponse, bool)> {
-    stream.write_all(request)?;
+/// Reads a response, and returns it and whether the connection stays open. Supports only what the
+/// measured gateways send: a body with `content-length`, or no body.
+///
+/// # Errors
+/// Fails if the connection fails or closes first.
+pub fn read_response(stream: &mut TcpStream) -> io::Result<(BenchResponse, bool)> {
     let mut buffer = Vec::with_capacity(1024);
     let mut chunk = [0; 4096];
     let head_end = loop {

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::fs;
+use std::time::Duration;
 
 /// Returns the user and system CPU time of a process, in seconds. The resolution is one Linux clock
 /// tick (10 ms).
@@ -30,11 +31,48 @@ pub fn cpu_seconds(pid: u32) -> Result<f64, Box<dyn Error>> {
 /// # Errors
 /// Fails if `/proc/PID/status` cannot be read or has no `VmRSS` line.
 pub fn resident_mib(pid: u32) -> Result<f64, Box<dyn Error>> {
+    Ok(f64::from(status_field(pid, "VmRSS")?) / 1024.0)
+}
+
+/// Returns the resident memory of a process that no file backs, in MiB.
+///
+/// # Errors
+/// Fails if `/proc/PID/status` cannot be read or has no `RssAnon` line.
+pub fn anonymous_mib(pid: u32) -> Result<f64, Box<dyn Error>> {
+    Ok(f64::from(status_field(pid, "RssAnon")?) / 1024.0)
+}
+
+/// Returns the CPU time of the live threads of a process. Unlike [`cpu_seconds`], it is exact to
+/// the nanosecond for threads that are not running.
+///
+/// # Errors
+/// Fails if a `/proc/PID/task/TID/schedstat` cannot be read or parsed.
+pub fn scheduled_time(pid: u32) -> Result<Duration, Box<dyn Error>> {
+    let mut nanos = 0;
+    for task in fs::read_dir(format!("/proc/{pid}/task"))? {
+        let stat = fs::read_to_string(task?.path().join("schedstat"))?;
+        nanos += stat.split(' ').next().unwrap_or_default().parse::<u64>()?;
+    }
+    Ok(Duration::from_nanos(nanos))
+}
+
+/// Returns the ID of a child of the process `parent`.
+///
+/// # Errors
+/// Fails if it has no child.
+pub fn child_id(parent: u32) -> Result<u32, Box<dyn Error>> {
+    let entries = fs::read_dir("/proc")?.flatten();
+    let mut ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let child = ids.find(|pid| status_field(*pid, "PPid").is_ok_and(|found| found == parent));
+    Ok(child.ok_or_else(|| format!("process {parent} has no child"))?)
+}
+
+/// Returns a number from `/proc/PID/status`. Sizes are in KiB.
+fn status_field(pid: u32, name: &str) -> Result<u32, Box<dyn Error>> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let kib = status
+    let text = status
         .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .and_then(|text| text.trim().trim_end_matches(" kB").parse::<f64>().ok())
-        .ok_or("no VmRSS in /proc/PID/status")?;
-    Ok(kib / 1024.0)
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let text = text.ok_or_else(|| format!("no {name} in /proc/{pid}/status"))?;
+    Ok(text.trim().trim_end_matches(" kB").parse()?)
 }
