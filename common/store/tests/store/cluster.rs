@@ -271,8 +271,12 @@ async fn rolled_back_data_dir_is_rejected() {
         (!store.is_leader()).then_some(())
     })
     .await;
+    // Without the third node, a write commits only after the leader has this node's ACK.
+    let third = 3 - node - cluster.leader().await;
+    cluster.stop(third).await;
     write_with_retry(&cluster.store(node), put("b", "1")).await;
     cluster.stop(node).await;
+    cluster.start_node(third).await;
 
     std::fs::remove_dir_all(&data).unwrap();
     std::fs::rename(&copy, &data).unwrap();
