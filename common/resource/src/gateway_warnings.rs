@@ -7,6 +7,7 @@
 
 mod hostnames;
 mod policies;
+mod related;
 #[cfg(test)]
 mod tests;
 
@@ -43,7 +44,8 @@ pub struct ListenerBinding<'a> {
     pub spec: &'a Listener,
     /// Merged tags (gateway-xds §1.4).
     pub tags: &'a Tags,
-    /// The routes that select the listener, sorted by name.
+    /// The routes that select the listener, sorted by name. [`depend_on_change`] lists the fields
+    /// that the checks read.
     pub routes: Vec<(&'a ResourceKey, &'a Route)>,
 }
 
@@ -97,6 +99,23 @@ impl GatewayBinding<'_> {
     }
 }
 
+/// Returns whether replacing one version of a route with another can change any warning.
+pub fn depend_on_change(before: &Route, after: &Route) -> bool {
+    let (Route::Http(before), Route::Http(after)) = (before, after) else {
+        return before != after;
+    };
+    let mut rules = before.rules.iter().zip(&after.rules);
+    before.hostnames != after.hostnames
+        || before.rules.len() != after.rules.len()
+        || rules.any(|(before, after)| {
+            let [old, new] = [before, after].map(|rule| {
+                let backends = rule.backends.iter();
+                backends.map(|backend| &backend.destination)
+            });
+            before.matches != after.matches || old.ne(new)
+        })
+}
+
 /// The kinds that [`for_mesh`] reads.
 pub const KINDS: [&str; 4] = [
     kinds::MeshGateway::DESCRIPTOR.name,
@@ -112,7 +131,7 @@ pub fn for_mesh(resources: &[Arc<Resource>], is_relevant: IsRelevant<'_>) -> Vec
     if gateways.is_empty() {
         return Vec::new();
     }
-    let routes = decode_all::<kinds::MeshGatewayRoute>(resources);
+    let routes = decode_all::<kinds::MeshGatewayRoute>(&related::routes(resources, is_relevant));
     let (logs, permissions) = (decode_all(resources), decode_all(resources));
     let routes_for = |tags: &Tags| {
         let selecting = routes

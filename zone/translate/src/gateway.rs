@@ -12,9 +12,11 @@
 
 mod clusters;
 mod diff;
+mod listener_routes;
 mod port;
 mod proxy;
 mod route_table;
+mod route_warnings;
 mod secrets;
 mod tcp;
 mod virtual_host;
@@ -35,8 +37,10 @@ use crate::upstream::name;
 
 use clusters::ClusterCache;
 use diff::difference;
+use listener_routes::ListenerRoutes;
 use port::PortContext;
 use route_table::CachedRouteTable;
+use route_warnings::RouteWarnings;
 use tcp::CachedTcpRoute;
 
 pub use proxy::ProxyTranslator;
@@ -67,6 +71,9 @@ pub struct Translator {
     route_tables: BTreeMap<Arc<str>, CachedRouteTable>,
     /// Keyed by listener group name.
     tcp_routes: BTreeMap<Arc<str>, CachedTcpRoute>,
+    /// In the order of the view's listeners.
+    listener_routes: Vec<ListenerRoutes>,
+    route_warnings: RouteWarnings,
     clusters: ClusterCache,
     certificates: CertificateCache,
     secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
@@ -101,6 +108,7 @@ impl Translator {
     fn update(&mut self, view: &GatewayGroupView) -> Translation {
         let mut report = Diagnostics::default();
         let changes = self.diff_view(view);
+        self.update_routes(view);
         let mesh = &view.upstreams.mesh;
         let resource = view
             .gateway
@@ -158,6 +166,17 @@ impl Translator {
             errors,
             notes,
         }
+    }
+
+    /// Updates the index of each listener's routes, and the warnings about them.
+    fn update_routes(&mut self, view: &GatewayGroupView) {
+        self.listener_routes
+            .resize_with(view.listeners.len(), ListenerRoutes::default);
+        let listeners = self.listener_routes.iter_mut().zip(&view.listeners);
+        let changes = listeners.flat_map(|(cached, listener)| cached.update(&listener.routes));
+        let changes: Vec<_> = changes.collect();
+        self.route_warnings
+            .update(self.view.as_deref(), view, &changes);
     }
 
     /// Translates the listeners and their certificates, and updates their route tables.
@@ -266,6 +285,7 @@ impl Translator {
 
     fn report_cached_diagnostics(&self, report: &mut Diagnostics) {
         self.clusters.report(report);
+        self.route_warnings.report(report);
         let unusable = self.clusters.any_unusable().then_some(&self.clusters);
         for (name, table) in &self.route_tables {
             table.report(name, unusable, report);

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
-use super::for_mesh;
+use super::{depend_on_change, for_mesh, related};
 use crate::format::universal;
-use crate::{Resource, Stamp};
+use crate::{Resource, Stamp, kinds};
 
 fn gateway(listeners: &str) -> String {
     format!(
@@ -23,8 +23,7 @@ fn policy(kind: &str, source: &str, destination: &str) -> String {
     )
 }
 
-/// Returns `NAME FIELD` for each warning after a write of the resource `written`, or of all.
-fn warned_after(documents: &[String], written: Option<&str>) -> Vec<String> {
+fn parse(documents: &[String]) -> Vec<Arc<Resource>> {
     let parsed = documents.iter().map(|text| {
         let parsed = universal::parse(text, "test").unwrap().remove(0).resource;
         Resource {
@@ -35,8 +34,12 @@ fn warned_after(documents: &[String], written: Option<&str>) -> Vec<String> {
             modified: Stamp::default(),
         }
     });
-    let resources: Vec<_> = parsed.map(Arc::new).collect();
-    let warnings = for_mesh(&resources, &|key| {
+    parsed.map(Arc::new).collect()
+}
+
+/// Returns `NAME FIELD` for each warning after a write of the resource `written`, or of all.
+fn warned_after(documents: &[String], written: Option<&str>) -> Vec<String> {
+    let warnings = for_mesh(&parse(documents), &|key| {
         written.is_none_or(|name| key.name == name)
     });
     warnings
@@ -169,5 +172,45 @@ fn permission_that_does_not_restrict_listener_is_reported() {
         let permission = policy("TrafficPermission", source, destination);
         let warnings = warned(&[gateway(listener), permission]);
         assert_eq!(warnings, expected, "{listener} {source} {destination}");
+    }
+}
+
+#[test]
+fn write_for_exact_host_skips_routes_of_other_hosts() {
+    let resources = parse(&[
+        route("all", "", "/"),
+        route("one", "a.com", "/"),
+        route("other", "b.com", "/"),
+        route("same", "c.com, A.com", "/"),
+        route("wild", "'*.com'", "/"),
+    ]);
+    let related_to = |written: &str| -> Vec<String> {
+        let routes = related::routes(&resources, &|key| key.name == written);
+        routes.iter().map(|route| route.key.name.clone()).collect()
+    };
+    assert_eq!(related_to("one"), ["all", "one", "same", "wild"]);
+    assert_eq!(related_to("wild").len(), resources.len());
+    assert_eq!(related_to("all").len(), resources.len());
+}
+
+#[test]
+fn warnings_depend_on_hostnames_matches_and_destinations() {
+    let conf = |document: String| {
+        let spec = parse(&[document])[0].decode::<kinds::MeshGatewayRoute>();
+        spec.unwrap().conf.unwrap().route.unwrap()
+    };
+    let original = route("r", "a.com", "/a");
+    for (from, to, expected) in [
+        ("a.com", "b.com", true),
+        ("/a", "/b", true),
+        ("app", "other", true),
+        ("{destination", "{weight: 5, destination", false),
+    ] {
+        let changed = conf(original.replace(from, to));
+        assert_eq!(
+            depend_on_change(&conf(original.clone()), &changed),
+            expected,
+            "{to}"
+        );
     }
 }

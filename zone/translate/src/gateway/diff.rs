@@ -17,8 +17,13 @@ pub(super) fn difference<'b, 'a, V: 'a + 'b>(
             (None, None) => return changes,
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
-            // Most names share the same allocation, which avoids comparing the strings.
-            (Some((old, _)), Some((new, _))) if Arc::ptr_eq(old, new) => Ordering::Equal,
+            // Most names are the same field of an unchanged value, or share an allocation. The first
+            // check reads no memory, and the second avoids comparing the strings.
+            (Some((old, _)), Some((new, _)))
+                if std::ptr::eq(*old, *new) || Arc::ptr_eq(old, new) =>
+            {
+                Ordering::Equal
+            }
             (Some((old, _)), Some((new, _))) => old.cmp(new),
         };
         let old = before.next_if(|_| order.is_le());

@@ -88,7 +88,9 @@ impl Translator {
     ) -> Option<Traffic> {
         let name: Arc<str> = group.routes.as_str().into();
         if port.is_http() {
-            let hosts = virtual_hosts::hosts(group, served, report);
+            let cached = &self.listener_routes;
+            let routes = |listener: usize| &cached[listener].by_hostname;
+            let hosts = virtual_hosts::hosts(group, routes, served, report);
             let context = Context {
                 table: &name,
                 view,

@@ -163,8 +163,8 @@ impl CachedVirtualHost {
     ) -> BTreeMap<Arc<str>, Option<Arc<IndexedRoute>>> {
         let before = self
             .routes
-            .iter()
-            .map(|(name, attached)| (name, &attached.route));
+            .values()
+            .map(|attached| (&attached.route.name, &attached.route));
         let after = host.routes.iter().map(|route| (&route.name, *route));
         let mut changes = BTreeMap::new();
         if !changed_clusters.is_empty() {

@@ -1,8 +1,6 @@
 //! Reports policies and routes that select a gateway but have no effect
 //! (policies §4.9, §4.13, §4.10, §4.11).
 
-use std::collections::BTreeMap;
-
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
@@ -59,12 +57,10 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
         note(&outbound.key, "selectors", reason);
     }
     report_mesh(mesh, report);
-    report_routes(view, report);
-    report_combinations(view, report);
 }
 
 /// Reports the warnings that the REST API also returns when the resources are written.
-fn report_combinations(view: &GatewayGroupView, report: &mut Diagnostics) {
+pub(crate) fn report_combinations(view: &GatewayGroupView, report: &mut Diagnostics) {
     let Some(gateway) = &view.gateway else {
         return;
     };
@@ -96,16 +92,17 @@ fn report_combinations(view: &GatewayGroupView, report: &mut Diagnostics) {
     }
 }
 
-/// Reports routes that select listeners of this gateway but match none of them by protocol or
-/// hostname.
-fn report_routes(view: &GatewayGroupView, report: &mut Diagnostics) {
-    let mut routes: BTreeMap<&str, Attachment<'_>> = BTreeMap::new();
+/// Reports the route with this name if it selects listeners of this gateway but matches none of
+/// them by protocol or hostname.
+pub(crate) fn report_route(view: &GatewayGroupView, name: &str, report: &mut Diagnostics) {
+    let mut found = None;
     for listener in &view.listeners {
-        let http = matches!(listener.spec.protocol(), Protocol::Http | Protocol::Https);
-        let hostname = hostname::normalize(&listener.spec.hostname);
-        for route in &listener.routes {
-            let attachment = routes.entry(&route.name);
-            let attachment = attachment.or_insert_with(|| Attachment::new(route));
+        let routes = &listener.routes;
+        if let Ok(index) = routes.binary_search_by(|route| (*route.name).cmp(name)) {
+            let route = &routes[index];
+            let http = matches!(listener.spec.protocol(), Protocol::Http | Protocol::Https);
+            let hostname = hostname::normalize(&listener.spec.hostname);
+            let attachment = found.get_or_insert_with(|| Attachment::new(route));
             if http == route.http().is_some() {
                 attachment.protocol_matches = true;
                 attachment.unmatched.retain(|(_, route_hostname)| {
@@ -118,12 +115,12 @@ fn report_routes(view: &GatewayGroupView, report: &mut Diagnostics) {
             }
         }
     }
-    for Attachment {
+    if let Some(Attachment {
         route,
         protocol_matches,
         hostname_count,
         unmatched,
-    } in routes.into_values()
+    }) = found
     {
         let location = DiagnosticLocation {
             xds_name: "all listeners",

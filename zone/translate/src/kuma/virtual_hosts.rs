@@ -18,11 +18,16 @@ use torii_resource::hostname;
 
 use crate::kuma::listener::ListenerGroup;
 
-/// A route with its normalized hostnames. An empty list matches every host.
-#[derive(Debug)]
-struct Candidate<'a> {
-    route: &'a Arc<IndexedRoute>,
-    hostnames: Vec<String>,
+/// Routes sorted by name, without duplicates.
+type Routes = Vec<Arc<IndexedRoute>>;
+
+/// The HTTP routes of a listener by hostname.
+#[derive(Debug, Default)]
+pub(crate) struct RoutesByHostname {
+    /// By normalized hostname, which is `*` for routes that list none. No list is empty.
+    valid: BTreeMap<String, Routes>,
+    /// The routes that list an invalid hostname, by name.
+    invalid: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
 }
 
 /// A virtual host.
@@ -37,87 +42,78 @@ pub(crate) struct Host<'a> {
     pub(crate) misdirected: bool,
 }
 
-/// A virtual host under construction. `routes` may contain duplicates.
+/// A virtual host under construction.
 struct Draft<'a> {
     listener: &'a ListenerView,
-    routes: Vec<&'a Arc<IndexedRoute>>,
+    /// The lists may have routes in common.
+    routes: Vec<&'a Routes>,
 }
 
 /// Returns the virtual hosts of one listener group in descending hostname order, so `*` is last.
-/// `served` contains the hostnames of all served groups on the port.
+/// `routes_of` returns the routes of the listener with an index. `served` contains the hostnames of
+/// all served groups on the port.
 pub(crate) fn hosts<'a>(
     group: &ListenerGroup<'a>,
+    routes_of: impl Fn(usize) -> &'a RoutesByHostname,
     served: &BTreeSet<&str>,
     report: &mut Diagnostics,
 ) -> Vec<Host<'a>> {
-    let (listeners, resource_name) = (&group.listeners, &*group.routes);
-    let mut drafts: BTreeMap<String, Draft<'a>> = BTreeMap::new();
+    let listeners = &group.listeners;
+    let mut drafts: BTreeMap<&str, Draft<'a>> = BTreeMap::new();
     let mut wildcard = None;
     for (hostname, listener) in listeners {
-        let candidates = listener
-            .routes
-            .iter()
-            .filter_map(|route| parse_candidate(route, resource_name, report));
+        let index = routes_of(listener.index);
+        index.report_invalid(&group.routes, report);
+        let draft = drafts.entry(hostname).or_insert_with(|| Draft {
+            listener,
+            routes: Vec::new(),
+        });
+        draft.listener = listener;
         if hostname == ANY {
-            wildcard = Some((*listener, candidates.collect::<Vec<_>>()));
+            wildcard = Some((*listener, index));
+            continue;
         }
-        drafts.insert(
-            hostname.clone(),
-            Draft {
-                listener,
-                routes: Vec::new(),
-            },
-        );
+        let matching = index.valid.iter().filter(|(named, _)| {
+            hostname::covers(named, hostname) || hostname::covers(hostname, named)
+        });
+        draft.routes.extend(matching.map(|(_, routes)| routes));
     }
     // Use two passes, so that all hosts exist before wildcard hostnames are matched against them.
-    if let Some((listener, candidates)) = &wildcard {
-        for hostname in candidates.iter().flat_map(|candidate| &candidate.hostnames) {
-            drafts.entry(hostname.clone()).or_insert_with(|| Draft {
+    if let Some((listener, index)) = wildcard {
+        for (hostname, routes) in &index.valid {
+            let draft = drafts.entry(hostname).or_insert_with(|| Draft {
                 listener,
                 routes: Vec::new(),
             });
+            draft.routes.push(routes);
         }
-        attach_wildcard_routes(candidates, &mut drafts);
-    }
-    for (hostname, listener) in listeners.iter().filter(|(hostname, _)| hostname != ANY) {
-        let Some(draft) = drafts.get_mut(hostname) else {
-            continue;
-        };
-        for route in &listener.routes {
-            if parse_candidate(route, resource_name, report)
-                .is_some_and(|candidate| candidate.matches_host(hostname))
-            {
-                draft.routes.push(route);
-            }
-        }
+        attach_wildcard_routes(index, &mut drafts);
     }
     if let Some((_, listener)) = listeners.first() {
         let catch_all = (group.hostname != ANY).then_some(ANY);
         let narrower = served.iter().copied();
         let narrower = narrower.filter(|other| hostname::covers(&group.hostname, other));
         for hostname in narrower.filter(|other| *other != ANY).chain(catch_all) {
-            drafts.entry(hostname.to_owned()).or_insert_with(|| Draft {
+            drafts.entry(hostname).or_insert_with(|| Draft {
                 listener,
                 routes: Vec::new(),
             });
         }
     }
     let hosts = drafts.into_iter().rev().map(|(hostname, mut draft)| {
-        let misdirected = match_sni(&hostname, served) != Some(&*group.hostname);
+        let misdirected = match_sni(hostname, served) != Some(&*group.hostname);
         if misdirected {
             draft.routes.clear();
         }
-        // Takes linear time if all routes come from one listener, because they are already sorted.
-        draft
-            .routes
-            .sort_by(|left, right| left.name.cmp(&right.name));
-        draft
-            .routes
-            .dedup_by(|left, right| Arc::ptr_eq(left, right) || left.name == right.name);
+        let mut routes: Vec<_> = draft.routes.iter().copied().flatten().collect();
+        if draft.routes.len() > 1 {
+            routes.sort_by(|left, right| left.name.cmp(&right.name));
+            routes.dedup_by(|left, right| left.name == right.name);
+        }
         Host {
-            hostname,
+            hostname: hostname.to_owned(),
             listener: draft.listener,
-            routes: draft.routes,
+            routes,
             misdirected,
         }
     });
@@ -138,80 +134,75 @@ fn match_sni<'s>(hostname: &str, served: &BTreeSet<&'s str>) -> Option<&'s str> 
     found.or_else(|| served.get(ANY)).copied()
 }
 
-/// Attaches the routes of the `*` listener to the hosts that their hostnames match.
-fn attach_wildcard_routes<'a>(
-    candidates: &[Candidate<'a>],
-    drafts: &mut BTreeMap<String, Draft<'a>>,
-) {
-    // Sort by reversed hostname, so that the hosts covered by a wildcard are adjacent.
-    let mut reversed: Vec<(String, String)> = drafts
-        .keys()
-        .map(|hostname| (hostname.chars().rev().collect(), hostname.clone()))
-        .collect();
-    reversed.sort_unstable();
-    let mut attach = |hostname: &str, route: &'a Arc<IndexedRoute>| {
-        if let Some(draft) = drafts.get_mut(hostname) {
-            draft.routes.push(route);
-        }
-    };
-    for candidate in candidates {
-        if candidate.hostnames.is_empty() {
-            attach(ANY, candidate.route);
-        }
-        for hostname in &candidate.hostnames {
-            attach(hostname, candidate.route);
-            let Some(suffix) = hostname.strip_prefix("*.") else {
+/// Attaches the routes of the `*` listener that name a wildcard to the hosts below it.
+fn attach_wildcard_routes<'a>(index: &'a RoutesByHostname, drafts: &mut BTreeMap<&str, Draft<'a>>) {
+    let by_suffix = index.valid.iter();
+    let by_suffix = by_suffix.filter_map(|(name, routes)| Some((name.strip_prefix('*')?, routes)));
+    let by_suffix: BTreeMap<&str, &Routes> = by_suffix.collect();
+    for (hostname, draft) in drafts {
+        let suffixes = hostname.match_indices('.').map(|(dot, _)| &hostname[dot..]);
+        draft
+            .routes
+            .extend(suffixes.filter_map(|suffix| by_suffix.get(suffix).copied()));
+    }
+}
+
+impl RoutesByHostname {
+    /// Adds a route under each of its valid hostnames.
+    pub(crate) fn insert(&mut self, route: &Arc<IndexedRoute>) {
+        for hostname in hostnames(route) {
+            let Some(hostname) = hostname else {
+                self.invalid.insert(route.name.clone(), route.clone());
                 continue;
             };
-            let reversed_suffix: String = suffix.chars().rev().chain(['.']).collect();
-            let first = reversed.partition_point(|(name, _)| *name < reversed_suffix);
-            let covered = reversed[first..]
-                .iter()
-                .take_while(|(name, _)| name.starts_with(&reversed_suffix));
-            for (_, covered) in covered {
-                attach(covered, candidate.route);
+            let routes = self.valid.entry(hostname).or_default();
+            if let Err(index) = routes.binary_search_by(|other| other.name.cmp(&route.name)) {
+                routes.insert(index, route.clone());
+            }
+        }
+    }
+
+    /// Removes the version of a route that was added.
+    pub(crate) fn remove(&mut self, route: &IndexedRoute) {
+        self.invalid.remove(&route.name);
+        for hostname in hostnames(route).flatten() {
+            let Some(routes) = self.valid.get_mut(&hostname) else {
+                continue;
+            };
+            if let Ok(index) = routes.binary_search_by(|other| other.name.cmp(&route.name)) {
+                routes.remove(index);
+            }
+            if routes.is_empty() {
+                self.valid.remove(&hostname);
+            }
+        }
+    }
+
+    fn report_invalid(&self, xds_name: &str, report: &mut Diagnostics) {
+        for route in self.invalid.values() {
+            let location = DiagnosticLocation {
+                xds_name,
+                resource: &route.key,
+            };
+            let configured = route.http().into_iter().flat_map(|http| &http.hostnames);
+            for (i, hostname) in configured.enumerate() {
+                if hostname::normalize(hostname).is_none() {
+                    let reason = format!(
+                        "'{hostname}' is ignored: must be a DNS name, optionally prefixed with '*.'"
+                    );
+                    report.error(location, format!("conf.http.hostnames[{i}]"), reason);
+                }
             }
         }
     }
 }
 
-impl Candidate<'_> {
-    /// Returns whether the route applies to any request for this hostname.
-    fn matches_host(&self, hostname: &str) -> bool {
-        self.hostnames.is_empty()
-            || self.hostnames.iter().any(|route_hostname| {
-                hostname::covers(route_hostname, hostname)
-                    || hostname::covers(hostname, route_hostname)
-            })
-    }
-}
-
-/// Pairs a route with its valid hostnames. Returns `None` if the route lists hostnames and none of
-/// them is valid.
-fn parse_candidate<'a>(
-    route: &'a Arc<IndexedRoute>,
-    resource_name: &str,
-    report: &mut Diagnostics,
-) -> Option<Candidate<'a>> {
-    let configured = &route.http()?.hostnames;
-    let location = DiagnosticLocation {
-        xds_name: resource_name,
-        resource: &route.key,
-    };
-    let mut hostnames = Vec::with_capacity(configured.len());
-    for (i, hostname) in configured.iter().enumerate() {
-        match hostname::normalize(hostname) {
-            Some(hostname) => hostnames.push(hostname),
-            None => report.error(
-                location,
-                format!("conf.http.hostnames[{i}]"),
-                format!(
-                    "'{hostname}' is ignored: must be a DNS name, optionally prefixed with '*.'"
-                ),
-            ),
-        }
-    }
-    (configured.is_empty() || !hostnames.is_empty()).then_some(Candidate { route, hostnames })
+/// Returns the normalized hostnames of an HTTP route, with `None` for each invalid one.
+fn hostnames(route: &IndexedRoute) -> impl Iterator<Item = Option<String>> {
+    route.http().into_iter().flat_map(|http| {
+        let configured = http.hostnames.iter().map(|name| hostname::normalize(name));
+        configured.chain(http.hostnames.is_empty().then(|| Some(ANY.to_owned())))
+    })
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::{HttpRoute, conf};
 use torii_resource::tags::Tags;
 use torii_resource::{ResourceKey, Stamp};
 
-use super::hosts;
+use super::{RoutesByHostname, hosts};
 use crate::kuma::listener::ListenerGroup;
 
 fn route(name: &str, hostnames: &[&str]) -> Arc<IndexedRoute> {
@@ -61,14 +61,25 @@ fn group_hosts(
         routes: "part".to_owned(),
         listeners: references,
     };
-    let found = hosts(&group, &served.iter().copied().collect(), &mut report)
-        .into_iter()
-        .map(|host| {
-            let mut routes: Vec<&str> = host.routes.iter().map(|route| &*route.name).collect();
-            routes.extend(host.misdirected.then_some("421"));
-            (host.hostname, routes.join(" "))
-        })
-        .collect();
+    let indexes = listeners.iter().map(|(_, routes)| {
+        let mut index = RoutesByHostname::default();
+        routes.iter().for_each(|route| index.insert(route));
+        index
+    });
+    let indexes: Vec<_> = indexes.collect();
+    let found = hosts(
+        &group,
+        |i| &indexes[i],
+        &served.iter().copied().collect(),
+        &mut report,
+    )
+    .into_iter()
+    .map(|host| {
+        let mut routes: Vec<&str> = host.routes.iter().map(|route| &*route.name).collect();
+        routes.extend(host.misdirected.then_some("421"));
+        (host.hostname, routes.join(" "))
+    })
+    .collect();
     (found, report.finish().0.len())
 }
 

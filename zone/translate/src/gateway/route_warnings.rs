@@ -1,0 +1,74 @@
+//! Caches the warnings that would otherwise need a pass over all routes for each change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::{Diagnostic, Diagnostics};
+use torii_mesh::GatewayGroupView;
+use torii_resource::gateway_warnings;
+
+use crate::gateway::listener_routes::RouteVersions;
+use crate::kuma::ineffective;
+
+/// The warnings about routes that have no effect, or not the expected one.
+#[derive(Debug, Default)]
+pub(super) struct RouteWarnings {
+    /// By route name. Only routes with warnings have an entry.
+    unmatched: BTreeMap<Arc<str>, Vec<Diagnostic>>,
+    combinations: Vec<Diagnostic>,
+}
+
+impl RouteWarnings {
+    /// Updates the warnings for `view`. `changes` has the routes of all listeners that changed
+    /// since `previous`.
+    pub(super) fn update(
+        &mut self,
+        previous: Option<&GatewayGroupView>,
+        view: &GatewayGroupView,
+        changes: &[(Arc<str>, RouteVersions)],
+    ) {
+        let previous = previous.filter(|previous| {
+            previous.listeners.len() == view.listeners.len() && previous.gateway == view.gateway
+        });
+        let mut names: BTreeSet<&Arc<str>> = changes.iter().map(|(name, _)| name).collect();
+        if previous.is_none() {
+            self.unmatched.clear();
+            let routes = view.listeners.iter().flat_map(|listener| &listener.routes);
+            names.extend(routes.map(|route| &route.name));
+        }
+        for name in names {
+            let notes = notes(|report| ineffective::report_route(view, name, report));
+            if notes.is_empty() {
+                self.unmatched.remove(name);
+            } else {
+                self.unmatched.insert(name.clone(), notes);
+            }
+        }
+        let has_same_policies = previous.is_some_and(|previous| {
+            let mut listeners = previous.listeners.iter().zip(&view.listeners);
+            listeners.all(|(old, new)| Arc::ptr_eq(&old.policies, &new.policies))
+                && previous.has_same_permissions(view)
+        });
+        let matters = |(old, new): &RouteVersions| {
+            let [old, new] = [old, new].map(|route| route.as_ref()?.conf.as_ref());
+            let versions = old.zip(new);
+            versions.is_none_or(|(old, new)| gateway_warnings::depend_on_change(old, new))
+        };
+        if !has_same_policies || changes.iter().any(|(_, versions)| matters(versions)) {
+            self.combinations = notes(|report| ineffective::report_combinations(view, report));
+        }
+    }
+
+    /// Copies the warnings into `report`.
+    pub(super) fn report(&self, report: &mut Diagnostics) {
+        for notes in self.unmatched.values().chain([&self.combinations]) {
+            report.extend_notes(notes);
+        }
+    }
+}
+
+fn notes(fill: impl FnOnce(&mut Diagnostics)) -> Vec<Diagnostic> {
+    let mut report = Diagnostics::default();
+    fill(&mut report);
+    report.finish().1
+}
