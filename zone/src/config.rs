@@ -133,11 +133,11 @@ pub struct ZoneFlags {
     /// Each additional proxy adds 0.5% [default: 10s]
     #[arg(long, env = "TORII_ZONE_LOAD_REPORT_INTERVAL", value_name = "DURATION")]
     pub load_report_interval: Option<DurationArg>,
-    /// Give gateways one route configuration per host (SRDS), so that a route change sends only
-    /// that host's routes. Useful with thousands of routes [default: false]
+    /// Has no effect. Gateways with many hosts always get one route configuration per host
     #[arg(
         long,
         alias = "host-tables",
+        hide = true,
         env = "TORII_ZONE_SCOPED_ROUTES",
         value_name = "BOOL",
         num_args = 0..=1,
@@ -199,8 +199,8 @@ pub struct ZoneConfig {
     pub name_only_dataplane_tokens: bool,
     /// Interval of Envoy's load reports when one proxy is connected.
     pub load_report_interval: Duration,
-    /// Whether gateways use scoped routes (one route configuration per host).
-    pub scoped_routes: bool,
+    /// Whether the obsolete `scoped-routes` setting is present, which is logged at startup.
+    pub sets_scoped_routes: bool,
     /// CIDRs from which VIPs are allocated.
     pub vip_cidrs: VipCidrs,
     /// Address of the Kubernetes API server, if the zone runs in a cluster.
@@ -341,7 +341,7 @@ impl ZoneFlags {
             ))
             .filter(|interval| *interval >= Duration::from_secs(1))
             .ok_or(ZoneConfigError::ShortLoadReportInterval)?,
-            scoped_routes: self.scoped_routes.or(file.scoped_routes).unwrap_or(false),
+            sets_scoped_routes: self.scoped_routes.or(file.scoped_routes).is_some(),
             vip_cidrs,
             kubernetes: self.kubernetes.and_then(|address| address.parse().ok()),
             name,

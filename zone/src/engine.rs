@@ -127,12 +127,6 @@ impl Engine {
         (engine, handle)
     }
 
-    /// Sets whether gateways use scoped routes (one route configuration per host).
-    pub(crate) fn with_scoped_routes(mut self, scoped_routes: bool) -> Self {
-        self.groups = GroupRenderers::new(scoped_routes);
-        self
-    }
-
     /// Sets where the engine publishes the services advertised to other zones.
     pub(crate) fn with_advertised_services(
         mut self,

@@ -219,9 +219,13 @@ impl Components {
             certificates,
             endpoint_health.clone(),
         );
+        if config.sets_scoped_routes {
+            tracing::warn!(
+                "--scoped-routes has no effect, because route configurations are split automatically; remove the setting"
+            );
+        }
         let advertised_services = AdvertisedServices::default();
         let engine = engine
-            .with_scoped_routes(config.scoped_routes)
             .with_advertised_services(advertised_services.clone())
             .with_tunnels(identity.tunnel.clone());
         let status_table = ProxyStatusTable::new();

@@ -20,13 +20,16 @@ pub(crate) struct Reached<'a> {
     pub(crate) backends: &'a [ir::Backend],
     listener: Option<&'a str>,
     route_table: Option<&'a str>,
+    domain: Option<&'a str>,
 }
 
 impl Reached<'_> {
     /// Returns whether the request reaches the listener, route table or cluster with this name.
     pub(crate) fn includes(&self, name: &str) -> bool {
         let mut backends = self.backends.iter();
-        [self.listener, self.route_table].contains(&Some(name))
+        let host = self.route_table.zip(self.domain);
+        let host_table = host.map(|(table, domain)| ir::name::host_route_table(table, domain));
+        [self.listener, self.route_table, host_table.as_deref()].contains(&Some(name))
             || backends.any(|backend| backend.target.cluster() == name)
     }
 }
@@ -115,6 +118,7 @@ fn evaluate_request<'a>(
     let Some(host) = found else {
         return not_found("no virtual host matches the hostname");
     };
+    reached.domain = Some(&host.domain);
     explanation
         .notes
         .extend(host.allowed_clients.as_ref().map(|allowed| {

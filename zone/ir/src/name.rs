@@ -19,6 +19,13 @@ pub fn service_of_cluster(cluster: &str) -> &str {
     }
 }
 
+/// Returns the name of the route configuration that Envoy gets for one domain of a route table with
+/// many hosts. All wildcard domains share the one for [`ANY_HOST`].
+pub fn host_route_table(table: &str, domain: &str) -> String {
+    let is_wildcard = domain.contains('*');
+    format!("{table}:{}", if is_wildcard { ANY_HOST } else { domain })
+}
+
 /// Removes the trailing dot of a fully qualified hostname. The dot disables DNS search domains but
 /// must not appear in SNI or the Host header.
 pub fn trim_trailing_dot(host: &str) -> &str {

@@ -18,10 +18,13 @@ mod table;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::host_rewrite::HostRewriter;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use listener::EcdsListener;
-pub(crate) use rate_limit::{RateLimitFilters, is_rate_limit_filter};
+pub(crate) use rate_limit::{
+    RateLimitFilters, filter_names as rate_limit_filter_names, is_rate_limit_filter,
+};
 pub(crate) use sidecar::split_listener;
 pub use sidecar::split_sidecar_listeners;
 
@@ -30,8 +33,7 @@ pub use sidecar::split_sidecar_listeners;
 #[derive(Debug, Default)]
 pub struct EcdsRouteTables {
     rate_limits: Arc<RateLimitFilters>,
-    /// Input and output of the previous conversion.
-    last: Option<(XdsSnapshot, XdsSnapshot)>,
+    hosts: HostRewriter,
 }
 
 /// The converted listeners of one proxy, each with the listener that it was converted from.
@@ -47,45 +49,20 @@ impl EcdsRouteTables {
         listeners: &mut EcdsListeners,
     ) -> XdsSnapshot {
         if self.rate_limits != *rate_limits {
-            self.last = None;
+            self.hosts = HostRewriter::default();
         }
         self.rate_limits = rate_limits.clone();
-        let mut output = snapshot.clone();
-        output.copy_type_from(TypeUrl::Route, self.convert_routes(snapshot));
+        let mut output = self.hosts.rewrite(
+            snapshot,
+            |_| !rate_limits.is_empty(),
+            |host| table::convert_host(host, rate_limits),
+        );
         if listeners.update(&mut output) {
             for resource in rate_limits.resources() {
                 output.insert(TypeUrl::ExtensionConfig, resource.clone());
             }
         }
         output
-    }
-
-    fn convert_routes(&mut self, snapshot: &XdsSnapshot) -> &XdsSnapshot {
-        let last = self.last.take();
-        let converted = match last {
-            Some((input, converted)) if input.shares_type(TypeUrl::Route, snapshot) => converted,
-            last => {
-                let mut output = snapshot.clone();
-                for resource in snapshot.of_type(TypeUrl::Route) {
-                    let cached = last.as_ref().and_then(|(input, converted)| {
-                        let input = input.get(TypeUrl::Route, &resource.name)?;
-                        Arc::ptr_eq(input, resource)
-                            .then(|| converted.get(TypeUrl::Route, &resource.name))?
-                    });
-                    let converted = match cached {
-                        Some(cached) => Some(cached.clone()),
-                        None => table::convert(resource, &self.rate_limits).map(Arc::new),
-                    };
-                    if let Some(converted) =
-                        converted.filter(|converted| !Arc::ptr_eq(converted, resource))
-                    {
-                        output.insert(TypeUrl::Route, converted);
-                    }
-                }
-                output
-            }
-        };
-        &self.last.insert((snapshot.clone(), converted)).1
     }
 }
 

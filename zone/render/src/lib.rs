@@ -19,6 +19,7 @@ mod filter_config;
 mod fractional_percent;
 mod gateway;
 mod header;
+mod host_rewrite;
 mod http;
 mod interner;
 mod json;
@@ -27,6 +28,7 @@ mod patch;
 mod pipeline;
 mod policy;
 mod resource;
+mod route_tree;
 mod scoped_routes;
 mod stats;
 pub mod tls;
@@ -53,5 +55,6 @@ pub use pipeline::{
     GroupRenderer, PerProxyInput, PerProxyRenderer, Renderer, SharedResources, render_gateway,
 };
 pub use resource::{Rendered, TypeUrl, XdsMessage, XdsResource, XdsResourceVersion, XdsSnapshot};
-pub use scoped_routes::{ScopedListeners, ScopedRouteTables};
+pub use route_tree::RouteTrees;
+pub use scoped_routes::{ScopedListeners, ScopedRouteTables, without_unused_scopes};
 pub use tls::identity::ProxyIdentity;

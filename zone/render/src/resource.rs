@@ -182,6 +182,8 @@ pub struct XdsResource {
     pub secrets: Vec<Arc<str>>,
     /// Whether a listener uses scoped routes (SRDS), in which case Envoy subscribes to all scopes.
     pub scoped: bool,
+    /// The shorter listener that a scoped one was converted from, which routes the same way.
+    pub unscoped: Option<Arc<Self>>,
 }
 
 impl XdsResource {
@@ -203,6 +205,7 @@ impl XdsResource {
             extensions: Vec::new(),
             secrets: Vec::new(),
             scoped: false,
+            unscoped: None,
         }
     }
 
@@ -267,7 +270,7 @@ impl fmt::Debug for XdsResource {
             .field("extensions", &self.extensions)
             .field("secrets", &self.secrets)
             .field("scoped", &self.scoped)
-            .finish()
+            .finish_non_exhaustive()
     }
 }
 

@@ -13,7 +13,7 @@ use torii_api::Problem;
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::ConfigForm;
-use torii_render::{ConfigDocument, RedactionMode, TypeUrl};
+use torii_render::{ConfigDocument, RedactionMode, TypeUrl, without_unused_scopes};
 use torii_runtime::blocking_pool;
 
 use crate::api::proxy_query::ProxyQueryHandler;
@@ -56,7 +56,8 @@ impl ProxyQueryHandler {
         // Use the bounded pool, because thousands of routes are slow to serialize and any user can
         // request them.
         let document = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
-            ConfigDocument::from_snapshot(&desired.snapshot, RedactionMode::Masked)
+            let snapshot = without_unused_scopes(&desired.snapshot);
+            ConfigDocument::from_snapshot(&snapshot, RedactionMode::Masked)
         });
         document.await?.map_err(|error| {
             tracing::error!(proxy = %id, %error, "failed to serialize Envoy configuration as JSON");

@@ -8,7 +8,7 @@ use torii_ir::SecretString;
 use torii_mesh::{GatewayGroupView, ProxyId, SidecarView};
 use torii_render::{
     DataplaneFeatures, EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer,
-    ProxyIdentity, Rendered, ScopedRouteTables, XdsInterner,
+    ProxyIdentity, Rendered, RouteTrees, ScopedRouteTables, XdsInterner,
 };
 
 use crate::metrics;
@@ -23,7 +23,6 @@ type GroupKey = (Arc<str>, Arc<str>);
 #[derive(Debug, Default)]
 pub(super) struct GroupRenderers {
     groups: BTreeMap<GroupKey, GroupState>,
-    scoped_routes: bool,
 }
 
 /// Cached rendering state of one gateway group.
@@ -31,8 +30,8 @@ pub(super) struct GroupRenderers {
 struct GroupState {
     renderer: GroupRenderer,
     ecds_routes: EcdsRouteTables,
-    /// `None` unless scoped routes are enabled.
-    scoped_tables: Option<ScopedRouteTables>,
+    scoped_tables: ScopedRouteTables,
+    route_trees: RouteTrees,
 }
 
 /// A builtin gateway to render.
@@ -70,14 +69,6 @@ struct GroupJob {
 }
 
 impl GroupRenderers {
-    /// Creates an empty cache. `scoped_routes` gives gateways one route configuration per host.
-    pub(super) fn new(scoped_routes: bool) -> Self {
-        Self {
-            groups: BTreeMap::new(),
-            scoped_routes,
-        }
-    }
-
     /// Renders gateways. Large batches run on the blocking pool, so that they do not stall
     /// heartbeats and streams.
     pub(super) async fn render(&mut self, jobs: Vec<GatewayJob>) -> Vec<RenderedProxy> {
@@ -122,10 +113,7 @@ impl GroupRenderers {
             );
             let group = by_group.entry(key).or_insert_with_key(|key| GroupJob {
                 key: key.clone(),
-                state: self.groups.remove(key).unwrap_or_else(|| GroupState {
-                    scoped_tables: self.scoped_routes.then(ScopedRouteTables::default),
-                    ..GroupState::default()
-                }),
+                state: self.groups.remove(key).unwrap_or_default(),
                 group_view: job.group_view,
                 members: Vec::new(),
             });
@@ -142,16 +130,14 @@ impl GroupJob {
         let GroupState {
             ecds_routes,
             scoped_tables,
+            route_trees,
             ..
         } = &mut self.state;
         let proxies = members.map(|(proxy_input, mut renderer)| {
             let mut rendered = renderer.render(&shared, &proxy_input);
-            rendered.resources =
-                renderer.convert_to_ecds(&shared, &rendered.resources, ecds_routes);
-            if let Some(scoped_tables) = scoped_tables {
-                rendered.resources =
-                    renderer.convert_to_scoped_routes(&rendered.resources, scoped_tables);
-            }
+            let resources = renderer.convert_to_ecds(&shared, &rendered.resources, ecds_routes);
+            let resources = renderer.convert_to_scoped_routes(&resources, scoped_tables);
+            rendered.resources = route_trees.convert(&resources);
             RenderedProxy {
                 rendered,
                 id: proxy_input.proxy.id.clone(),

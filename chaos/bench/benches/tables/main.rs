@@ -1,7 +1,7 @@
 //! Measures what a change to one route costs Envoy, with Torii's route configurations and with
 //! their equivalent in Kuma's form (decision 011).
 //!
-//! Torii's form has one route configuration per host, as with `torii zone run --scoped-routes`.
+//! Torii's form has one route configuration per host, or a matcher tree for one large host.
 //! Both forms are pushed as pre-rendered snapshots to the same Envoy binary, one after the other on
 //! one host. The benchmark then measures a zone control plane's memory use. It prints a table and
 //! writes ratios to `target/bench/tables.json`.
@@ -22,7 +22,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use torii_render::{ScopedListeners, ScopedRouteTables, XdsSnapshot};
+use torii_render::{RouteTrees, ScopedListeners, ScopedRouteTables, XdsSnapshot};
 
 use torii_bench::envoy::Envoy;
 use torii_bench::envoy_baseline::BaselineServer;
@@ -81,8 +81,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         let kuma_snapshots = [kuma_form::convert(first)?, kuma_form::convert(second)?];
         let (mut scoped_tables, mut listeners) =
             (ScopedRouteTables::default(), ScopedListeners::default());
-        let torii_snapshots =
-            torii_snapshots.map(|snapshot| scoped_tables.convert(&snapshot, &mut listeners));
+        let torii_snapshots = torii_snapshots.map(|snapshot| {
+            RouteTrees::default().convert(&scoped_tables.convert(&snapshot, &mut listeners))
+        });
         let mut rows = Vec::new();
         for (port, form, snapshots) in [
             (port, "kuma", kuma_snapshots),

@@ -6,7 +6,8 @@
 //! the valid ones even if it already has them.
 //!
 //! A rejected resource is then tried without its logs, because a log file that cannot be opened
-//! should not stop traffic.
+//! should not stop traffic. If Envoy truncated the error before the reason, a scoped listener is
+//! also tried in its shorter, unscoped form, and that error is reported instead.
 
 use std::sync::Arc;
 
@@ -143,13 +144,17 @@ impl Session {
                     continue;
                 }
                 state.isolated.remove(&name);
-                state.retrying.remove(&name);
+                let earlier = state.retrying.remove(&name);
                 self.warming.cancel_wait(&name, &version);
+                let is_truncated = lacks_reason(message);
+                let shorter = resource.unscoped.as_ref().filter(|_| is_truncated);
+                let fallback = without_logs(type_url, shorter.unwrap_or(resource));
+                let earlier = earlier.filter(|earlier| is_truncated && earlier.version == version);
                 let rejected = Quarantined {
                     version,
-                    message: message.to_owned(),
+                    message: earlier.map_or_else(|| message.to_owned(), |earlier| earlier.message),
                     revision: response.revision,
-                    fallback: without_logs(type_url, resource).map(Arc::new),
+                    fallback: fallback.map(Arc::new).or_else(|| shorter.cloned()),
                 };
                 state.reject(name, rejected);
             }
@@ -178,6 +183,14 @@ impl Session {
 /// Maximum length in bytes of a stored error detail.
 const MAX_ERROR_DETAIL_BYTES: usize = 2_048;
 
+/// Replaces a resource dump that no reason follows.
+const MISSING_REASON: &str = "(resource dump redacted because it may contain a key)";
+
+/// Returns whether Envoy truncated a sanitized error detail before the reason.
+pub(super) fn lacks_reason(detail: &str) -> bool {
+    detail.ends_with(MISSING_REASON)
+}
+
 /// Returns Envoy's error detail in a form that is safe to display. Removes resource dumps, which
 /// may contain keys, and replaces the entire detail for secrets.
 fn sanitize_error_detail(type_url: TypeUrl, message: &str) -> String {
@@ -199,7 +212,7 @@ fn strip_resource_dumps(message: &str) -> String {
         stripped += before;
         rest = match dump.split_once("\n: ") {
             Some((_, reason)) => reason,
-            None => "(resource dump redacted because it may contain a key)",
+            None => MISSING_REASON,
         };
     }
     stripped + rest

@@ -18,6 +18,11 @@ use super::{Session, XdsVariant, is_wildcard_type};
 /// slow cluster could otherwise exhaust memory.
 const MAX_IN_FLIGHT_CDS: usize = 64;
 
+/// Size in bytes above which a route configuration is sent on its own, after the smaller ones.
+/// Envoy parses a whole response before it applies any of it. A listener that drains after a switch
+/// to scoped routes still gets all hosts, which must not delay the change of one host.
+const MAX_BATCHED_ROUTE_BYTES: usize = 64 << 10;
+
 /// Name and version of each cluster that a resource is waiting for.
 type Blockers = BTreeSet<(Arc<str>, Arc<str>)>;
 
@@ -143,9 +148,11 @@ impl Session {
                 && !state.subscription.is_pending(name);
             let queued = one_by_one
                 && (!isolated || !state.in_flight.is_empty() || !plan.isolated.is_empty());
+            let is_large =
+                type_url == TypeUrl::Route && resource.body.len() > MAX_BATCHED_ROUTE_BYTES;
             if blocked.contains(name) || version_in_flight || at_in_flight_limit || queued {
                 plan.deferred.push(Arc::clone(name));
-            } else if isolated {
+            } else if isolated || is_large {
                 plan.isolated.push(Arc::clone(resource));
             } else {
                 plan.batched.push(Arc::clone(resource));
@@ -301,9 +308,9 @@ impl Session {
         self.may_have_scopes && listeners.any(|listener| listener.scoped)
     }
 
-    /// Returns whether Envoy would start a new listener without all of its route configurations.
-    /// Envoy waits for them only for the first scoped listener. A later one uses the existing
-    /// scopes with whichever route configurations have arrived.
+    /// Returns whether Envoy would start a new or newly scoped listener without all of its route
+    /// configurations. Envoy waits for them only for the first scoped listener. A later one uses
+    /// the existing scopes with whichever route configurations have arrived.
     fn would_start_without_routes(&self, listener: &XdsResource, snapshot: &XdsSnapshot) -> bool {
         let [listeners, scopes, route_configs] =
             [TypeUrl::Listener, TypeUrl::ScopedRoute, TypeUrl::Route]
@@ -312,8 +319,11 @@ impl Session {
             state.acked.contains_key(resource.name.as_str())
                 || state.is_quarantined(&resource.name, Some(resource))
         };
+        let current = listeners.acked.get(listener.name.as_str());
+        let current = current.and_then(|entry| entry.resource.as_ref());
         self.has_scopes()
-            && listeners.subscription.version(&listener.name).is_none()
+            && (listeners.subscription.version(&listener.name).is_none()
+                || current.is_some_and(|current| !current.scoped))
             && !snapshot.of_type(TypeUrl::ScopedRoute).all(|scope| {
                 let subscribed = scope
                     .routes

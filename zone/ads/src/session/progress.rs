@@ -69,8 +69,11 @@ impl Session {
             self.changed_listeners.clear();
         }
         if complete && let Some(desired) = &self.desired {
+            let mut states = self.types.iter();
+            let no_rejections =
+                states.all(|state| state.quarantine.is_empty() && state.retrying.is_empty());
             self.tracker
-                .on_sent(desired.revision, self.last_nonce, rejections.is_empty());
+                .on_sent(desired.revision, self.last_nonce, no_rejections);
         }
         let oldest = self
             .types
@@ -97,6 +100,8 @@ impl Session {
         let entries = TypeUrl::ALL.into_iter().flat_map(|type_url| {
             let state = &self.types[type_url as usize];
             let entries = state.quarantine.iter().chain(&state.retrying);
+            // A client that waits for the change reports only the first rejection that it sees.
+            let entries = entries.filter(|(name, entry)| !state.awaits_reason(name, entry));
             entries.map(move |(name, entry)| Rejection {
                 type_url,
                 resource: name.to_string(),

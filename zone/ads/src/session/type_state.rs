@@ -13,6 +13,7 @@ use torii_resource::Revision;
 use crate::message::SessionRequest;
 
 use super::XdsVariant;
+use super::ack::lacks_reason;
 
 /// Maximum bytes of resource names kept per type and stream. Envoy subscribes only to names in its
 /// configuration, which is a fraction of this even with 100,000 hosts. The limit stops one
@@ -256,6 +257,9 @@ impl TypeState {
         });
         if let Some(previous) = rejected_fallback {
             previous.fallback = None;
+            if lacks_reason(&previous.message) {
+                previous.message = rejected.message;
+            }
             return;
         }
         if let (Some(entry), Some(fallback)) = (self.acked.get_mut(&name), &rejected.fallback)
@@ -295,6 +299,11 @@ impl TypeState {
             let entry = self.acked.get(name);
             entry.is_some_and(|entry| entry.version.as_ref() == fallback.version.as_str())
         })
+    }
+
+    /// Returns whether a rejection has no reason yet, but Envoy's response to its fallback may.
+    pub(super) fn awaits_reason(&self, name: &str, rejected: &Quarantined) -> bool {
+        lacks_reason(&rejected.message) && rejected.fallback.is_some() && !self.has_fallback(name)
     }
 
     /// Returns whether Envoy rejected exactly this version.

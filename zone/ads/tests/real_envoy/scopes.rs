@@ -132,11 +132,16 @@ async fn check_host_moves(address: Ipv4Addr, api: &str) {
     fixed.extend(fixture.backend("blue"));
     let common = ("*.example.com", "0", "blue");
     let one = ("one.example.com", "1", "green");
-    let alone = [&fixed[..], &[hosts("edge:*", &[common])]].concat();
+    // Enough other hosts for the listener to use scoped routes.
+    let names: Vec<_> = (0..50).map(|n| format!("host-{n}.test")).collect();
+    let others = names.iter().map(|name| (name.as_str(), "0", "blue"));
+    let mut all: Vec<_> = others.chain([common]).collect();
+    let alone = [&fixed[..], &[hosts("edge:*", &all)]].concat();
+    all.push(one);
     let both = [
         &fixed[..],
         &fixture.backend("green"),
-        &[hosts("edge:*", &[common, one])],
+        &[hosts("edge:*", &all)],
     ]
     .concat();
     fixture.apply(&to_scoped(&alone, &mut tables, &mut listeners));

@@ -60,6 +60,8 @@ fn failed_proxy_and_rejected_resources_are_not_served() {
         (disconnected, Some("disconnected")),
         (rejected("edge:HTTP:80"), Some("bad field")),
         (rejected("edge:HTTP:81"), None),
+        (rejected("edge:HTTP:80:*:*"), Some("bad field")),
+        (rejected("edge:HTTP:80:*:b.com"), None),
     ] {
         assert_outcome(&outcome(&view, "http://a.com", observed), failure);
     }

@@ -95,7 +95,7 @@ impl RateLimitFilters {
 }
 
 /// Returns the names of all rate limit filters in order.
-pub(super) fn filter_names() -> impl Iterator<Item = String> {
+pub(crate) fn filter_names() -> impl Iterator<Item = String> {
     (0..FILTER_COUNT).map(filter_name)
 }
 

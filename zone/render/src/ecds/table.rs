@@ -8,9 +8,9 @@ use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::google::protobuf::value::Kind;
 
 use crate::ecds::rate_limit::{BUCKET_KEY, RateLimitFilters};
-use crate::gateway::route::{ROUTES, TYPED_PER_FILTER_CONFIG, VIRTUAL_HOSTS};
+use crate::gateway::route::{ROUTES, TYPED_PER_FILTER_CONFIG};
 use crate::policy::rate_limit::{FILTER, POLICY_KEY};
-use crate::resource::{XdsResource, XdsResourceVersion};
+use crate::resource::XdsResourceVersion;
 use crate::{filter_config, wire};
 
 /// Field number of `VirtualHost.name`.
@@ -22,26 +22,12 @@ const METADATA_FIELD: u32 = 4;
 /// Field number of `Metadata.filter_metadata`.
 const FILTER_METADATA_FIELD: u32 = 1;
 
-/// Returns the converted route configuration, or `None` if nothing changes.
-pub(super) fn convert(
-    resource: &XdsResource,
-    rate_limits: &RateLimitFilters,
-) -> Option<XdsResource> {
-    if rate_limits.is_empty() {
-        return None;
-    }
-    let body = wire::rewrite_fields(&resource.body, &[VIRTUAL_HOSTS], |host| {
-        let mut fields = wire::fields(host);
-        let name = fields.find(|field| field.tag == NAME_FIELD)?.content;
-        wire::rewrite_fields(host, &[ROUTES], |route| {
-            convert_route(&name, route, rate_limits)
-        })
-    })?;
-    let body = Bytes::from(body);
-    Some(XdsResource {
-        version: XdsResourceVersion::from_body(&body),
-        body,
-        ..resource.clone()
+/// Returns the converted virtual host, or `None` if nothing changes.
+pub(super) fn convert_host(host: &Bytes, rate_limits: &RateLimitFilters) -> Option<Vec<u8>> {
+    let mut fields = wire::fields(host);
+    let name = fields.find(|field| field.tag == NAME_FIELD)?.content;
+    wire::rewrite_fields(host, &[ROUTES], |route| {
+        convert_route(&name, route, rate_limits)
     })
 }
 

@@ -52,6 +52,15 @@ pub(super) fn encode_config_head(name: &str, tags: &str) -> Vec<u8> {
     .encode_to_vec()
 }
 
+/// Decodes a route configuration without its virtual hosts.
+pub(crate) fn decode_config_head(config: &bytes::Bytes) -> Option<RouteConfiguration> {
+    let mut head = RouteConfiguration::default();
+    for field in wire::fields(config).filter(|field| field.tag != VIRTUAL_HOSTS) {
+        head.merge(field.raw).ok()?;
+    }
+    Some(head)
+}
+
 /// Encodes a virtual host without its routes, but with its fallback route (gateway-xds §3.2).
 /// `retry` is the policy for routes that set none.
 pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolicy>) -> Vec<u8> {

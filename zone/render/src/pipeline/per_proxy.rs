@@ -130,8 +130,8 @@ impl PerProxyRenderer {
         &mut self.sidecar
     }
 
-    /// Converts a rendered snapshot to scoped routes, with one route configuration per virtual
-    /// host. `tables` is the cache of the proxy's group.
+    /// Converts the listeners with many hosts to scoped routes, with one route configuration per
+    /// virtual host. `tables` is the cache of the proxy's group.
     pub fn convert_to_scoped_routes(
         &mut self,
         snapshot: &XdsSnapshot,

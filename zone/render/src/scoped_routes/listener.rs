@@ -1,32 +1,25 @@
 //! Converts a listener to select its route configuration by the request's host.
 //!
-//! Envoy compares scope keys byte by byte and has no default scope, so the lookup has three steps:
+//! Envoy compares scope keys byte by byte and has no default scope, so the lookup has two steps:
 //! 1. Before routing, an early header mutation writes the scope key (listener prefix and host) to a
-//!    header.
-//! 2. If no scope matches, there is no route and [`FALLBACK_FILTER`] runs; the per-host route
-//!    configurations disable it. It writes the key of the common route configuration to the header
-//!    and clears the route cache.
-//! 3. [`LOWERCASE_FILTER`] runs if the host has uppercase letters, or if the fallback filter
-//!    removed the header because it did not recognize the client's address. It tries the lowercase
-//!    host and then the common route configuration.
+//!    header. It overwrites any value from the client.
+//! 2. If that finds no route in a per-host route configuration, [`FALLBACK_FILTER`] runs before all
+//!    other filters. It tries the lowercase host and then the common route configuration.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::{Message as _, Name as _};
 
+use torii_proto::descriptor;
 use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action as MutationAction;
-use torii_proto::envoy::config::core::v3::address::Address;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
-use torii_proto::envoy::config::core::v3::{CidrRange, DataSource, TypedExtensionConfig};
+use torii_proto::envoy::config::core::v3::{DataSource, TypedExtensionConfig};
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
-use torii_proto::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
-use torii_proto::envoy::extensions::filters::common::matcher::action::v3::SkipFilter;
-use torii_proto::envoy::extensions::filters::http::ip_tagging::v3::IpTagging;
-use torii_proto::envoy::extensions::filters::http::ip_tagging::v3::ip_tagging::{
-    IpTag, IpTagHeader,
-};
 use torii_proto::envoy::extensions::filters::http::lua::v3::Lua;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::RouteSpecifier;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType as HttpConfigType;
@@ -42,36 +35,24 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
     HttpConnectionManager, HttpFilter, ScopedRds, ScopedRoutes,
 };
 use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
-use torii_proto::envoy::google::protobuf::Any;
-use torii_proto::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
-use torii_proto::envoy::xds::core::v3::TypedExtensionConfig as XdsConfig;
-use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::predicate::single_predicate::Matcher as ValueMatcher;
-use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::predicate::{
-    MatchType, PredicateList, SinglePredicate,
-};
-use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::{
-    FieldMatcher, Predicate,
-};
-use torii_proto::envoy::xds::r#type::matcher::v3::matcher::on_match::OnMatch as Outcome;
-use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch};
-use torii_proto::envoy::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
-use torii_proto::envoy::xds::r#type::matcher::v3::string_matcher::MatchPattern;
-use torii_proto::envoy::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMatcher};
 use torii_ir::format;
 
-use crate::header;
-use crate::resource::{XdsResource, XdsResourceVersion};
+use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion};
 use crate::scoped_routes::{
-    ANY_HOST, FALLBACK_FILTER, LOWERCASE_FILTER, SCOPE_KEY_HEADER, scope_key, should_split,
+    ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, is_policy_filter, scope_key,
 };
-use crate::{ecds, wire};
+use crate::{header, wire};
 
-/// Returns the listener with SRDS in place of each split route configuration.
-pub(super) fn to_scoped(resource: &XdsResource) -> XdsResource {
-    let Ok(mut listener) = Listener::decode(resource.body.clone()) else {
-        return resource.clone();
-    };
-    let ipv6 = listens_on_ipv6(&listener);
+/// Torii's HTTP filters that routes do not configure.
+const FIXED_FILTERS: [&str; 2] = ["gzip-compress", "envoy.filters.http.router"];
+
+/// Returns the listener with SRDS in place of each of `tables`, or `None` if it must keep them
+/// whole.
+pub(super) fn to_scoped(
+    resource: &Arc<XdsResource>,
+    tables: &BTreeSet<Arc<str>>,
+) -> Option<XdsResource> {
+    let mut listener = Listener::decode(resource.body.clone()).ok()?;
     let chains = listener.filter_chains.iter_mut();
     let chains = chains.chain(&mut listener.default_filter_chain);
     for filter in chains.flat_map(|chain| &mut chain.filters) {
@@ -81,35 +62,39 @@ pub(super) fn to_scoped(resource: &XdsResource) -> XdsResource {
         if config.type_url != HttpConnectionManager::type_url() {
             continue;
         }
-        let Ok(mut manager) = HttpConnectionManager::decode(config.value.as_slice()) else {
-            continue;
-        };
+        let mut manager = HttpConnectionManager::decode(config.value.as_slice()).ok()?;
         if let Some(RouteSpecifier::Rds(rds)) = &manager.route_specifier
-            && should_split(&rds.route_config_name)
+            && let Some(table) = tables.get(rds.route_config_name.as_str())
         {
-            let table = rds.route_config_name.clone();
-            use_scoped_routes(&mut manager, &table, ipv6);
+            if has_custom_filters(&manager) {
+                return None;
+            }
+            use_scoped_routes(&mut manager, table);
             *config = wire::any(&manager);
         }
     }
-    let body = Bytes::from(listener.encode_to_vec());
+    let body = descriptor::canonical(TypeUrl::Listener.as_str(), &listener.encode_to_vec()).ok()?;
     let mut scoped = XdsResource {
         version: XdsResourceVersion::from_body(&body),
-        body,
+        body: Bytes::from(body),
         scoped: true,
-        ..resource.clone()
+        unscoped: Some(resource.clone()),
+        ..XdsResource::clone(resource)
     };
-    scoped.routes.retain(|name| !should_split(name));
-    scoped
+    scoped.routes.retain(|name| !tables.contains(name));
+    Some(scoped)
 }
 
-fn listens_on_ipv6(listener: &Listener) -> bool {
-    let address = listener.address.as_ref();
-    let address = address.and_then(|address| address.address.as_ref());
-    matches!(address, Some(Address::SocketAddress(socket)) if socket.address.contains(':'))
+/// Returns whether a ProxyTemplate added an HTTP filter. Such a filter could change the host or the
+/// scope key, and a client could bypass one that routes enable by writing the host in uppercase.
+fn has_custom_filters(manager: &HttpConnectionManager) -> bool {
+    let mut names = manager.http_filters.iter().map(|filter| &*filter.name);
+    let mut upgrades = manager.upgrade_configs.iter();
+    names.any(|name| !is_policy_filter(name) && !FIXED_FILTERS.contains(&name))
+        || upgrades.any(|upgrade| !upgrade.filters.is_empty())
 }
 
-fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str, ipv6: bool) {
+fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
     let key_template = format!(
         "{}%REQ(:AUTHORITY)%",
         format::escape_value(&scope_key(table, ""))
@@ -126,7 +111,10 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str, ipv6: boo
     };
     manager
         .early_header_mutation_extensions
-        .push(extension(SCOPE_KEY_HEADER, wire::any(&set_key)));
+        .push(TypedExtensionConfig {
+            name: "key".to_owned(),
+            typed_config: Some(wire::any(&set_key)),
+        });
     let host = HeaderValueExtractor {
         name: SCOPE_KEY_HEADER.to_owned(),
         element_separator: ":".to_owned(),
@@ -146,74 +134,24 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str, ipv6: boo
             ..ScopedRds::default()
         })),
     }));
-    let common = scope_key(table, ANY_HOST);
-    let filters = [
-        filter(FALLBACK_FILTER, wire::any(&fallback_filter(&common, ipv6))),
-        filter(
-            LOWERCASE_FILTER,
-            wire::any(&lowercase_filter(&scope_key(table, ""), &common)),
-        ),
-    ];
     for filter in &mut manager.http_filters {
-        // Envoy decides whether a filter is enabled from the first route lookup, which happens
-        // before the fallback to the common route configuration.
-        filter.disabled &= !ecds::is_rate_limit_filter(&filter.name);
+        // Envoy decides whether a filter is enabled before the fallback filter finds the route.
+        filter.disabled &= !is_policy_filter(&filter.name);
     }
-    manager.http_filters.splice(0..0, filters);
+    manager.http_filters.insert(0, fallback_filter(table));
 }
 
-fn filter(name: &str, config: Any) -> HttpFilter {
-    HttpFilter {
-        name: name.to_owned(),
-        config_type: Some(HttpConfigType::TypedConfig(config)),
-        ..HttpFilter::default()
-    }
-}
-
-fn extension(name: &str, config: Any) -> TypedExtensionConfig {
-    TypedExtensionConfig {
-        name: name.to_owned(),
-        typed_config: Some(config),
-    }
-}
-
-/// Builds the fallback filter. IP tagging is the only filter that sets a header and clears the
-/// route cache, so it is configured with a tag that matches every address.
-fn fallback_filter(key: &str, ipv6: bool) -> IpTagging {
-    // Envoy rejects IPv6 ranges on a host without IPv6. A client can still have an IPv6 address
-    // there if a load balancer reports it.
-    let all_addresses = ["0.0.0.0"].into_iter().chain(ipv6.then_some("::"));
-    let all_addresses = all_addresses.map(|prefix| CidrRange {
-        address_prefix: prefix.to_owned(),
-        prefix_len: wire::uint32(0),
-    });
-    IpTagging {
-        ip_tags: vec![IpTag {
-            ip_tag_name: key.to_owned(),
-            ip_list: all_addresses.collect(),
-        }],
-        ip_tag_header: Some(IpTagHeader {
-            header: SCOPE_KEY_HEADER.to_owned(),
-            ..IpTagHeader::default()
-        }),
-        ..IpTagging::default()
-    }
-}
-
-/// Builds the Lua filter that looks up the lowercase host. Reading the metadata triggers the route
-/// lookup, and a marker on the virtual host shows that a per-host route configuration matched.
-fn lowercase_filter(listener: &str, common: &str) -> ExtensionWithMatcher {
+/// Builds the fallback filter. Changing a header clears the route cache, and reading the route's
+/// metadata repeats the lookup.
+fn fallback_filter(table: &str) -> HttpFilter {
+    let prefix = scope_key(table, "");
     let script = format!(
-        "function envoy_on_request(request)
-  local headers = request:headers()
-  headers:replace(\"{SCOPE_KEY_HEADER}\", \"{listener}\" .. string.lower(headers:get(\":authority\") or \"\"))
-  request:clearRouteCache()
-  request:metadata()
-  if not request:virtualHost():metadata():get(\"found\") then
-    headers:replace(\"{SCOPE_KEY_HEADER}\", \"{common}\")
-    request:clearRouteCache()
-  end
-end"
+        "function envoy_on_request(r) \
+         local h, key, prefix = r:headers(), '{SCOPE_KEY_HEADER}', '{prefix}' \
+         h:replace(key, prefix .. (h:get(':authority') or ''):lower()) \
+         r:metadata() \
+         if not r:virtualHost():metadata():get('found') then h:replace(key, prefix .. '{ANY_HOST}') end \
+         end"
     );
     let lua = Lua {
         default_source_code: Some(DataSource {
@@ -222,63 +160,9 @@ end"
         }),
         ..Lua::default()
     };
-    ExtensionWithMatcher {
-        extension_config: Some(extension(LOWERCASE_FILTER, wire::any(&lua))),
-        xds_matcher: Some(skip_if_resolved()),
-        ..ExtensionWithMatcher::default()
-    }
-}
-
-fn skip_if_resolved() -> Matcher {
-    let has_uppercase = header_matches(":authority", ".*[A-Z].*");
-    let is_lowercase = Predicate {
-        match_type: Some(MatchType::NotMatcher(Box::new(has_uppercase))),
-    };
-    let skip = FieldMatcher {
-        predicate: Some(Predicate {
-            match_type: Some(MatchType::AndMatcher(PredicateList {
-                predicate: vec![is_lowercase, header_matches(SCOPE_KEY_HEADER, ".+")],
-            })),
-        }),
-        on_match: Some(OnMatch {
-            on_match: Some(Outcome::Action(xds_extension(
-                "skip",
-                wire::any(&SkipFilter {}),
-            ))),
-            ..OnMatch::default()
-        }),
-    };
-    Matcher {
-        matcher_type: Some(MatcherType::MatcherList(MatcherList {
-            matchers: vec![skip],
-        })),
-        ..Matcher::default()
-    }
-}
-
-/// Builds a predicate that matches a request header against a regex.
-fn header_matches(name: &str, regex: &str) -> Predicate {
-    let input = HttpRequestHeaderMatchInput {
-        header_name: name.to_owned(),
-    };
-    let value = StringMatcher {
-        match_pattern: Some(MatchPattern::SafeRegex(RegexMatcher {
-            regex: regex.to_owned(),
-            engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})),
-        })),
-        ..StringMatcher::default()
-    };
-    Predicate {
-        match_type: Some(MatchType::SinglePredicate(SinglePredicate {
-            input: Some(xds_extension(name, wire::any(&input))),
-            matcher: Some(ValueMatcher::ValueMatch(value)),
-        })),
-    }
-}
-
-fn xds_extension(name: &str, config: Any) -> XdsConfig {
-    XdsConfig {
-        name: name.to_owned(),
-        typed_config: Some(config),
+    HttpFilter {
+        name: FALLBACK_FILTER.to_owned(),
+        config_type: Some(HttpConfigType::TypedConfig(wire::any(&lua))),
+        ..HttpFilter::default()
     }
 }

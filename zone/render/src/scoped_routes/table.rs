@@ -6,173 +6,198 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 
+use torii_ir::name;
 use torii_proto::envoy::config::core::v3::Metadata;
 use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
-use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::scoped_route_configuration::Key;
 use torii_proto::envoy::config::route::v3::scoped_route_configuration::key::Fragment;
 use torii_proto::envoy::config::route::v3::scoped_route_configuration::key::fragment::Type;
 use torii_proto::envoy::config::route::v3::{
-    DirectResponseAction, Route, RouteConfiguration, RouteMatch, ScopedRouteConfiguration,
-    VirtualHost,
+    RouteAction, RouteConfiguration, ScopedRouteConfiguration, VirtualHost,
 };
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Struct, Value};
 
-use crate::gateway::route::VIRTUAL_HOSTS;
-use crate::resource::XdsResource;
+use crate::gateway::route::{self, VIRTUAL_HOSTS};
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::scoped_routes::{
-    ANY_HOST, FALLBACK_FILTER, LOWERCASE_FILTER, SCOPE_KEY_HEADER, scope_key,
+    ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, is_policy_filter, scope_key,
 };
-use crate::{filter_config, wire};
+use crate::{ecds, filter_config, wire};
+
+/// Number of virtual hosts with exact domains from which a listener uses the split form.
+const SPLIT_HOSTS: usize = 50;
+/// Number of such hosts below which it returns to the whole form. Each switch drains the listener,
+/// so adding and removing a few hosts must not repeat it.
+const MERGE_HOSTS: usize = 25;
 
 /// Field number of `RouteConfiguration.name`.
 const NAME_FIELD: u32 = 1;
-/// Field number of `VirtualHost.domains`.
-const DOMAINS_FIELD: u32 = 2;
+/// Field number of `RouteConfiguration.typed_per_filter_config`.
+const FILTER_CONFIG_FIELD: u32 = 16;
 
 /// The result of splitting a route configuration.
 #[derive(Debug, Default)]
 pub(super) struct SplitRouteTable {
     /// All encoded fields except the name and the virtual hosts.
-    head: Bytes,
-    /// Per-host route configurations by first domain, and the common one under `*`.
-    tables: BTreeMap<String, Table>,
+    head: Vec<u8>,
+    /// Keyed by the encoded virtual host.
+    hosts: BTreeMap<Bytes, Host>,
+    common: Option<Table>,
+    has_many_hosts: bool,
+    /// Whether both forms route all requests the same way.
+    is_equivalent: bool,
+}
+
+/// A virtual host of the input.
+#[derive(Debug)]
+struct Host {
+    /// In lowercase.
+    domains: Vec<String>,
+    clusters: BTreeSet<Arc<str>>,
+    /// Whether the host has no settings that need the whole form.
+    can_split: bool,
+    /// `None` if the host is in the common route configuration.
+    table: Option<Table>,
 }
 
 /// A route configuration and the scopes that select it.
 #[derive(Debug)]
 struct Table {
-    /// The encoded virtual hosts as they were in the input.
-    hosts: Vec<Bytes>,
     scopes: Vec<Arc<XdsResource>>,
     resource: Arc<XdsResource>,
 }
 
 impl SplitRouteTable {
-    /// Splits `original`, reusing the route configurations whose input has not changed.
-    pub(super) fn update(&mut self, original: &XdsResource) {
+    /// Returns whether the listener should use the split form.
+    pub(super) fn is_preferred(&self) -> bool {
+        self.has_many_hosts && self.is_equivalent
+    }
+
+    /// Splits `original` and updates its parts in `output`. Decodes only the hosts that changed.
+    pub(super) fn update(&mut self, original: &XdsResource, output: &mut XdsSnapshot) {
         let (head, hosts) = split(&original.body);
         let same_head = self.head == head;
-        let mut previous = std::mem::take(&mut self.tables);
-        let mut common = Vec::new();
-        let mut unclaimed: BTreeSet<&Arc<str>> = original.clusters.iter().collect();
-        for host in hosts {
-            let domains = domains(&host);
-            let [first, ..] = &domains[..] else {
-                common.push(host);
-                continue;
-            };
-            if domains.iter().any(|domain| !is_exact(domain)) {
-                common.push(host);
-                continue;
+        let mut previous = std::mem::take(&mut self.hosts);
+        let (mut common_hosts, mut common_clusters) = (Vec::new(), Vec::new());
+        for encoded in &hosts {
+            let reused = same_head.then(|| previous.remove(encoded)).flatten();
+            let host = reused.unwrap_or_else(|| Host::new(original, &head, encoded));
+            if host.table.is_none() {
+                wire::append(&mut common_hosts, VIRTUAL_HOSTS, encoded);
+                common_clusters.extend(host.clusters.iter().cloned());
             }
-            let reused = previous.remove(first);
-            let reused = reused.filter(|table| same_head && table.hosts == [host.clone()]);
-            let table =
-                reused.unwrap_or_else(|| Table::for_host(original, &head, host, (first, &domains)));
-            unclaimed.retain(|cluster| table.resource.clusters.binary_search(cluster).is_err());
-            self.tables.insert(first.clone(), table);
+            // The old key would keep the whole previous body in memory.
+            self.hosts.insert(encoded.clone(), host);
         }
-        let clusters = common
-            .iter()
-            .flat_map(|host| referenced_clusters(host, original));
-        // Clusters that no host refers to are attributed to the common route configuration.
-        let clusters: BTreeSet<Arc<str>> = clusters.chain(unclaimed.into_iter().cloned()).collect();
-        let reused = previous.remove(ANY_HOST).filter(|table| {
-            same_head && table.hosts == common && table.resource.clusters.iter().eq(&clusters)
-        });
-        let table = reused.unwrap_or_else(|| Table::common(original, &head, common, clusters));
-        self.tables.insert(ANY_HOST.to_owned(), table);
+        let fields = [&*head, &common_hosts].concat();
+        let domains = [ANY_HOST.to_owned()];
+        self.common = Some(Table::new(original, &domains, fields, common_clusters));
+        for table in previous.values().filter_map(|host| host.table.as_ref()) {
+            table.remove_from(output);
+        }
+        for table in self.tables() {
+            output.upsert(TypeUrl::Route, table.resource.clone());
+            for scope in &table.scopes {
+                output.upsert(TypeUrl::ScopedRoute, scope.clone());
+            }
+        }
+        let exact = self.hosts.values().filter(|host| host.table.is_some());
+        let threshold = match self.has_many_hosts {
+            true => MERGE_HOSTS,
+            false => SPLIT_HOSTS,
+        };
+        self.has_many_hosts = exact.count() >= threshold;
+        // Envoy rejects duplicate domains, which it would not see in separate tables.
+        let mut seen = BTreeSet::new();
+        let mut domains = self.hosts.values().flat_map(|host| &host.domains);
+        self.is_equivalent = self.hosts.len() == hosts.len()
+            && domains.all(|domain| seen.insert(domain))
+            && self.hosts.values().all(|host| host.can_split)
+            && route::decode_config_head(&original.body).is_some_and(|head| can_split_head(&head));
         self.head = head;
     }
 
-    /// Returns each route configuration with the scopes that select it.
-    pub(super) fn tables(&self) -> impl Iterator<Item = (&[Arc<XdsResource>], &Arc<XdsResource>)> {
-        let tables = self.tables.values();
-        tables.map(|table| (&*table.scopes, &table.resource))
+    /// Removes all parts from `output`.
+    pub(super) fn remove_from(&self, output: &mut XdsSnapshot) {
+        self.tables().for_each(|table| table.remove_from(output));
+    }
+
+    fn tables(&self) -> impl Iterator<Item = &Table> {
+        let own = self.hosts.values().filter_map(|host| host.table.as_ref());
+        own.chain(&self.common)
+    }
+}
+
+impl Host {
+    fn new(original: &XdsResource, head: &[u8], encoded: &Bytes) -> Self {
+        let host = VirtualHost::decode(encoded.clone()).unwrap_or_default();
+        let domains = host.domains.iter();
+        let domains: Vec<_> = domains.map(|name| name.to_ascii_lowercase()).collect();
+        let clusters = referenced_clusters(&host);
+        let is_exact = |domain: &String| !domain.contains(['*', ':', '[']);
+        let table = (!domains.is_empty() && domains.iter().all(is_exact)).then(|| {
+            let mut fields = head.to_vec();
+            let marked = [&**encoded, &found_marker()].concat();
+            wire::append(&mut fields, VIRTUAL_HOSTS, &marked);
+            // Only the requests that need a second lookup pay for these filters.
+            let disabled = [FALLBACK_FILTER.to_owned()].into_iter();
+            let disabled: Vec<_> = disabled.chain(ecds::rate_limit_filter_names()).collect();
+            let config = filter_config::disabled().encode_to_vec();
+            let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
+            fields.extend(wire::encode_map(FILTER_CONFIG_FIELD, configs));
+            Table::new(original, &domains, fields, clusters.iter().cloned())
+        });
+        Self {
+            can_split: can_split_host(&host),
+            domains,
+            clusters,
+            table,
+        }
     }
 }
 
 impl Table {
-    /// Builds the route configuration of a single virtual host.
-    fn for_host(
+    /// Builds the part of `original` for `domains`, from its encoded fields other than the name.
+    fn new(
         original: &XdsResource,
-        head: &Bytes,
-        host: Bytes,
-        (first, domains): (&str, &[String]),
+        domains: &[String],
+        mut fields: Vec<u8>,
+        clusters: impl IntoIterator<Item = Arc<str>>,
     ) -> Self {
-        let name = format!("{}:{first}", original.name);
-        let suffix = virtual_host_suffix();
+        let first = domains.first().map_or(ANY_HOST, String::as_str);
+        let name = name::host_route_table(&original.name, first);
         let extra_fields = RouteConfiguration {
             name: name.clone(),
             request_headers_to_remove: vec![SCOPE_KEY_HEADER.to_owned()],
-            typed_per_filter_config: [(FALLBACK_FILTER.to_owned(), filter_config::disabled())]
-                .into(),
             ..RouteConfiguration::default()
         };
-        let mut body = Vec::with_capacity(head.len() + host.len() + suffix.len() + 256);
-        body.extend_from_slice(head);
-        wire::append_header(&mut body, VIRTUAL_HOSTS, host.len() + suffix.len());
-        body.extend_from_slice(&host);
-        body.extend_from_slice(&suffix);
-        body.extend_from_slice(&extra_fields.encode_to_vec());
-        let resource = XdsResource::from_body(name, Bytes::from(body))
-            .with_clusters(referenced_clusters(&host, original))
+        fields.extend(extra_fields.encode_to_vec());
+        let scopes = domains
+            .iter()
+            .map(|host| scope(&original.name, host, &name));
+        let scopes = scopes.collect();
+        let resource = XdsResource::from_body(name, Bytes::from(fields))
+            .with_clusters(clusters)
             .with_extensions(original.extensions.iter().cloned());
         Self {
-            scopes: build_scopes(original, &resource.name, domains),
-            hosts: vec![host],
+            scopes,
             resource: Arc::new(resource),
         }
     }
 
-    /// Builds the common route configuration for all hosts without their own.
-    fn common(
-        original: &XdsResource,
-        head: &Bytes,
-        hosts: Vec<Bytes>,
-        clusters: BTreeSet<Arc<str>>,
-    ) -> Self {
-        let extra_fields = RouteConfiguration {
-            name: original.name.clone(),
-            request_headers_to_remove: vec![SCOPE_KEY_HEADER.to_owned()],
-            ..RouteConfiguration::default()
-        };
-        let mut body = head.to_vec();
-        for host in &hosts {
-            wire::append(&mut body, VIRTUAL_HOSTS, host);
-        }
-        body.extend_from_slice(&extra_fields.encode_to_vec());
-        let resource = XdsResource::from_body(original.name.clone(), Bytes::from(body))
-            .with_clusters(clusters)
-            .with_extensions(original.extensions.iter().cloned());
-        Self {
-            scopes: build_scopes(original, &resource.name, &[ANY_HOST.to_owned()]),
-            hosts,
-            resource: Arc::new(resource),
+    fn remove_from(&self, output: &mut XdsSnapshot) {
+        output.remove(TypeUrl::Route, &self.resource.name);
+        for scope in &self.scopes {
+            output.remove(TypeUrl::ScopedRoute, &scope.name);
         }
     }
 }
 
-/// Returns the encoded fields to append to a virtual host that has its own route configuration. The
-/// catch-all 404 route prevents a fallback to the common route configuration, and the metadata
-/// marker shows the lowercase filter that its lookup succeeded.
-fn virtual_host_suffix() -> Vec<u8> {
-    let not_found = Route {
-        r#match: Some(RouteMatch {
-            path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
-            ..RouteMatch::default()
-        }),
-        action: Some(Action::DirectResponse(DirectResponseAction {
-            status: 404,
-            ..DirectResponseAction::default()
-        })),
-        // Matches Envoy's response when no route is found, which has no such header.
-        response_headers_to_remove: vec!["Strict-Transport-Security".to_owned()],
-        ..Route::default()
-    };
+/// Returns the encoded field to append to a virtual host that has its own route configuration. It
+/// shows the fallback filter that a lookup found the host, even if no route matched.
+fn found_marker() -> Vec<u8> {
     let found = Value {
         kind: Some(Kind::BoolValue(true)),
     };
@@ -180,9 +205,8 @@ fn virtual_host_suffix() -> Vec<u8> {
         fields: [("found".to_owned(), found)].into(),
     };
     VirtualHost {
-        routes: vec![not_found],
         metadata: Some(Metadata {
-            filter_metadata: [(LOWERCASE_FILTER.to_owned(), found)].into(),
+            filter_metadata: [(FALLBACK_FILTER.to_owned(), found)].into(),
             ..Metadata::default()
         }),
         ..VirtualHost::default()
@@ -190,32 +214,25 @@ fn virtual_host_suffix() -> Vec<u8> {
     .encode_to_vec()
 }
 
-fn build_scopes(original: &XdsResource, table: &str, hosts: &[String]) -> Vec<Arc<XdsResource>> {
-    let scopes = hosts.iter().map(|host| {
-        let key = scope_key(&original.name, &host.to_ascii_lowercase());
-        let scope = ScopedRouteConfiguration {
-            name: key.clone(),
-            route_configuration_name: table.to_owned(),
-            key: Some(Key {
-                fragments: vec![Fragment {
-                    r#type: Some(Type::StringKey(key.clone())),
-                }],
-            }),
-            ..ScopedRouteConfiguration::default()
-        };
-        Arc::new(XdsResource::new(key, &scope).with_routes([Arc::from(table)]))
-    });
-    scopes.collect()
-}
-
-/// Returns whether a domain is a single hostname without a wildcard or port.
-fn is_exact(domain: &str) -> bool {
-    !domain.contains(['*', ':', '['])
+/// Builds the scope that selects `table`, a part of `original`, for `host`.
+fn scope(original: &str, host: &str, table: &str) -> Arc<XdsResource> {
+    let key = scope_key(original, host);
+    let scope = ScopedRouteConfiguration {
+        name: key.clone(),
+        route_configuration_name: table.to_owned(),
+        key: Some(Key {
+            fragments: vec![Fragment {
+                r#type: Some(Type::StringKey(key.clone())),
+            }],
+        }),
+        ..ScopedRouteConfiguration::default()
+    };
+    Arc::new(XdsResource::new(key, &scope).with_routes([Arc::from(table)]))
 }
 
 /// Splits an encoded route configuration into its virtual hosts and all other fields except the
 /// name.
-fn split(configuration: &Bytes) -> (Bytes, Vec<Bytes>) {
+fn split(configuration: &Bytes) -> (Vec<u8>, Vec<Bytes>) {
     let (mut head, mut hosts) = (Vec::new(), Vec::new());
     for field in wire::fields(configuration) {
         match field.tag {
@@ -224,47 +241,49 @@ fn split(configuration: &Bytes) -> (Bytes, Vec<Bytes>) {
             _ => head.extend_from_slice(&field.raw),
         }
     }
-    (Bytes::from(head), hosts)
+    (head, hosts)
 }
 
-fn domains(host: &Bytes) -> Vec<String> {
-    let domains = wire::fields(host).filter(|field| field.tag == DOMAINS_FIELD);
-    let decoded = domains.map(|field| String::from_utf8_lossy(&field.content).into_owned());
-    decoded.collect()
+/// Returns whether a route configuration lacks the settings that need the whole form. Only a
+/// ProxyTemplate adds them.
+fn can_split_head(head: &RouteConfiguration) -> bool {
+    head.vhost_header.is_empty()
+        && head.vhds.is_none()
+        && head.typed_per_filter_config.is_empty()
+        && head.request_mirror_policies.is_empty()
 }
 
-/// Returns the clusters of `original` that this virtual host refers to.
-fn referenced_clusters(host: &Bytes, original: &XdsResource) -> Vec<Arc<str>> {
-    let Ok(host) = VirtualHost::decode(host.clone()) else {
-        return original.clusters.clone();
-    };
-    let mut referenced: BTreeSet<&str> = BTreeSet::new();
-    let mirrors = host.request_mirror_policies.iter();
-    referenced.extend(mirrors.map(|mirror| mirror.cluster.as_str()));
-    for route in &host.routes {
-        let Some(Action::Route(action)) = &route.action else {
-            continue;
-        };
-        let mirrors = action.request_mirror_policies.iter();
-        referenced.extend(mirrors.map(|mirror| mirror.cluster.as_str()));
+/// Like [`can_split_head`], for a virtual host. An internal redirect looks up a route after the
+/// scope key has been removed.
+fn can_split_host(host: &VirtualHost) -> bool {
+    let routes = host.routes.iter();
+    let filters = routes.flat_map(|route| route.typed_per_filter_config.keys());
+    let mut filters = filters.chain(host.typed_per_filter_config.keys());
+    host.matcher.is_none()
+        && filters.all(|name| is_policy_filter(name))
+        && actions(host).all(|action| action.internal_redirect_policy.is_none())
+}
+
+fn actions(host: &VirtualHost) -> impl Iterator<Item = &RouteAction> {
+    host.routes.iter().filter_map(|route| match &route.action {
+        Some(Action::Route(action)) => Some(action),
+        _ => None,
+    })
+}
+
+/// Returns the clusters of a virtual host's backends and mirrors.
+fn referenced_clusters(host: &VirtualHost) -> BTreeSet<Arc<str>> {
+    let mirrors = actions(host).flat_map(|action| &action.request_mirror_policies);
+    let mirrors = mirrors.chain(&host.request_mirror_policies);
+    let mut names: BTreeSet<&str> = mirrors.map(|mirror| &*mirror.cluster).collect();
+    for action in actions(host) {
         match &action.cluster_specifier {
-            Some(ClusterSpecifier::Cluster(name)) => {
-                referenced.insert(name);
-            }
+            Some(ClusterSpecifier::Cluster(name)) => names.extend([&**name]),
             Some(ClusterSpecifier::WeightedClusters(weighted)) => {
-                referenced.extend(
-                    weighted
-                        .clusters
-                        .iter()
-                        .map(|cluster| cluster.name.as_str()),
-                );
+                names.extend(weighted.clusters.iter().map(|cluster| &*cluster.name));
             }
             _ => {}
         }
     }
-    let candidates = original.clusters.iter();
-    candidates
-        .filter(|cluster| referenced.contains(cluster.as_ref()))
-        .cloned()
-        .collect()
+    names.into_iter().map(Arc::from).collect()
 }

@@ -6,9 +6,16 @@ use torii_proto::envoy::config::route::v3::{
     Route, RouteAction, RouteConfiguration, ScopedRouteConfiguration, VirtualHost,
 };
 
+use torii_proto::envoy::config::listener::v3::filter::ConfigType;
+use torii_proto::envoy::config::listener::v3::{Filter, FilterChain, Listener};
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::RouteSpecifier;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{HttpConnectionManager, HttpFilter, Rds};
+
 use super::*;
+use crate::{filter_config, wire};
 
 const TABLE: &str = "edge:HTTP:8080:*";
+const COMMON: &str = "edge:HTTP:8080:*:*";
 
 /// Builds a virtual host with one route, whose cluster is named after the first domain.
 fn host(domains: &[&str], route_name: &str) -> VirtualHost {
@@ -61,8 +68,8 @@ fn exact_hosts_get_own_route_configuration() {
         &snapshot_with(hosts.into()),
         &mut ScopedListeners::default(),
     );
-    let per_host = "edge:HTTP:8080:*:One.example.com";
-    assert_eq!(names(&snapshot, TypeUrl::Route), [TABLE, per_host]);
+    let per_host = "edge:HTTP:8080:*:one.example.com";
+    assert_eq!(names(&snapshot, TypeUrl::Route), [TABLE, COMMON, per_host]);
     let scopes = snapshot.of_type(TypeUrl::ScopedRoute);
     let scopes: Vec<_> = scopes
         .map(|resource| {
@@ -75,7 +82,7 @@ fn exact_hosts_get_own_route_configuration() {
         })
         .collect();
     let expected = [
-        ("edge/HTTP/8080/*", TABLE),
+        ("edge/HTTP/8080/*", COMMON),
         ("edge/HTTP/8080/one.example.com", per_host),
         ("edge/HTTP/8080/two.example.com", per_host),
     ];
@@ -89,7 +96,7 @@ fn exact_hosts_get_own_route_configuration() {
     assert_eq!(message.name, per_host.name);
     assert!(message.ignore_port_in_host_matching);
     assert_eq!(message.virtual_hosts.len(), 1);
-    let common = snapshot.get(TypeUrl::Route, TABLE).unwrap();
+    let common = snapshot.get(TypeUrl::Route, COMMON).unwrap();
     assert_eq!(common.clusters, ["*".into(), "*.example.com".into()]);
 }
 
@@ -104,7 +111,8 @@ fn changing_one_host_updates_only_its_route_configuration() {
     let after = tables.convert(&hosts("new"), &mut listeners);
     for (type_url, resource) in after.iter() {
         let same = before.get(type_url, &resource.name) == Some(resource);
-        assert_eq!(same, resource.name != format!("{TABLE}:a"), "{resource:?}");
+        let has_host = [TABLE, &format!("{TABLE}:a")].contains(&&*resource.name);
+        assert_eq!(same, !has_host, "{resource:?}");
     }
     assert_eq!(
         after,
@@ -120,4 +128,93 @@ fn sni_selected_route_configuration_is_not_split() {
     let converted =
         ScopedRouteTables::default().convert(&snapshot, &mut ScopedListeners::default());
     assert_eq!(converted, snapshot);
+}
+
+fn many_hosts(count: usize) -> Vec<VirtualHost> {
+    (0..count).map(|n| host(&[&format!("h{n}")], "")).collect()
+}
+
+/// Builds a snapshot with these hosts and a listener with one HTTP filter.
+fn gateway(hosts: Vec<VirtualHost>, filter: &str) -> XdsSnapshot {
+    let manager = HttpConnectionManager {
+        route_specifier: Some(RouteSpecifier::Rds(Rds {
+            route_config_name: TABLE.to_owned(),
+            config_source: None,
+        })),
+        http_filters: vec![HttpFilter {
+            name: filter.to_owned(),
+            ..HttpFilter::default()
+        }],
+        ..HttpConnectionManager::default()
+    };
+    let listener = Listener {
+        filter_chains: vec![FilterChain {
+            filters: vec![Filter {
+                name: "http".to_owned(),
+                config_type: Some(ConfigType::TypedConfig(wire::any(&manager))),
+            }],
+            ..FilterChain::default()
+        }],
+        ..Listener::default()
+    };
+    let mut snapshot = snapshot_with(hosts);
+    let listener = XdsResource::new("edge", &listener).with_routes([TABLE.into()]);
+    snapshot.insert(TypeUrl::Listener, listener);
+    snapshot
+}
+
+fn is_scoped(snapshot: &XdsSnapshot) -> bool {
+    snapshot.get(TypeUrl::Listener, "edge").unwrap().scoped
+}
+
+#[test]
+fn listener_switches_at_thresholds_and_both_forms_stay_current() {
+    let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
+    for (count, scoped) in [
+        (49, false),
+        (50, true),
+        (25, true),
+        (24, false),
+        (49, false),
+    ] {
+        let input = gateway(many_hosts(count), rate_limit::FILTER);
+        let output = tables.convert(&input, &mut listeners);
+        assert_eq!(is_scoped(&output), scoped, "{count}");
+        assert_eq!(names(&output, TypeUrl::ScopedRoute).len(), count + 1);
+        assert_eq!(names(&output, TypeUrl::Route).len(), count + 2);
+        let whole = output.get(TypeUrl::Route, TABLE);
+        assert_eq!(whole, input.get(TypeUrl::Route, TABLE));
+        let expected = if scoped { &output } else { &input };
+        assert_eq!(without_unused_scopes(&output), *expected);
+    }
+    assert!(
+        tables
+            .convert(&XdsSnapshot::new(), &mut listeners)
+            .is_empty()
+    );
+}
+
+#[test]
+fn listener_keeps_whole_table_if_split_would_change_behavior() {
+    let convert =
+        |snapshot| ScopedRouteTables::default().convert(&snapshot, &mut ScopedListeners::default());
+    assert!(!is_scoped(&convert(gateway(many_hosts(50), "ext_authz"))));
+    let edits: [fn(&mut VirtualHost); 3] = [
+        |host| host.domains.push("H1".to_owned()),
+        |host| {
+            let configs = &mut host.routes[0].typed_per_filter_config;
+            configs.insert("gzip-compress".to_owned(), filter_config::disabled());
+        },
+        |host| {
+            host.routes[0].action = Some(Action::Route(RouteAction {
+                internal_redirect_policy: Some(Default::default()),
+                ..RouteAction::default()
+            }));
+        },
+    ];
+    for edit in edits {
+        let mut hosts = many_hosts(50);
+        edit(&mut hosts[0]);
+        assert!(!is_scoped(&convert(gateway(hosts, rate_limit::FILTER))));
+    }
 }

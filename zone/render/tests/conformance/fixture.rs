@@ -105,6 +105,15 @@ const TEMPLATES: [&str; 11] = [
     "%REQ(:method)%-%NONE%",
 ];
 
+/// The size of a generated gateway, which determines the form of its route configurations.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GatewaySize {
+    /// Whether virtual hosts can have enough routes for a matcher tree.
+    pub(crate) many_routes: bool,
+    /// Whether there are enough hosts for scoped routes.
+    pub(crate) many_hosts: bool,
+}
+
 /// A generated gateway.
 #[derive(Debug)]
 pub(crate) struct Gateway {
@@ -171,7 +180,12 @@ pub(crate) fn address(number: usize) -> Ipv4Addr {
 }
 
 /// Generates a random gateway. `number` distinguishes the gateways in one Envoy.
-pub(crate) fn gateway(rng: &mut SeededRng, number: usize, backends: &Backends) -> Gateway {
+pub(crate) fn gateway(
+    rng: &mut SeededRng,
+    number: usize,
+    size: GatewaySize,
+    backends: &Backends,
+) -> Gateway {
     let address = address(number);
     let service = format!("gw-{number}");
     let ports = match rng.below(10) {
@@ -188,6 +202,15 @@ pub(crate) fn gateway(rng: &mut SeededRng, number: usize, backends: &Backends) -
     documents.push(mesh_gateway(rng, number, &service, &ports));
     let routes = rng.between(1, 5);
     documents.extend((0..routes).map(|n| route(rng, n, number, &service)));
+    if size.many_routes {
+        documents.push(large_route(rng, &service));
+    }
+    if size.many_hosts {
+        let mut route = route(rng, routes, number, &service);
+        let hostnames = (0..50).map(|n| format!("h{n}.org"));
+        route["conf"]["http"]["hostnames"] = hostnames.collect();
+        documents.push(route);
+    }
     // The older of two equal matches wins, so use mixed ages with some ties.
     let created_revisions: Vec<u64> = documents.iter().map(|_| rng.below(3) as u64).collect();
     let mut index = Index::new("");
@@ -279,6 +302,37 @@ fn route(rng: &mut SeededRng, n: usize, number: usize, service: &str) -> Value {
     json!({
         "type": "MeshGatewayRoute", "mesh": "default", "name": name,
         "selectors": [{ "match": selector }],
+        "conf": { "http": { "hostnames": hostnames, "rules": rules } },
+    })
+}
+
+/// Generates a route with many rules. Most have a header condition, so that requests often fall
+/// back to a shorter prefix, and few have a regex, so that the tree has many lists.
+fn large_route(rng: &mut SeededRng, service: &str) -> Value {
+    let name = format!("large-{service}");
+    let rules = (0..110).map(|n| {
+        let mut matcher = r#match(rng);
+        if rng.percent(90) {
+            let suffix = *rng.pick(&["", "/x", "/b", "x", "/b/c"]);
+            let path = format!("{}{suffix}", rng.pick(&PATHS[1..]));
+            matcher["path"] = json!({ "match": rng.pick(&["PREFIX", "EXACT"]), "value": path });
+        }
+        if rng.percent(70) {
+            matcher["headers"] = json!([header_match(rng)]);
+        }
+        let mut rule = rule(rng, &format!("{name}/{n}"));
+        rule["matches"] = json!([matcher]);
+        rule
+    });
+    let rules: Vec<Value> = rules.collect();
+    let hostnames: &[&str] = if rng.percent(50) {
+        &[]
+    } else {
+        &["a.com", "*.a.com"]
+    };
+    json!({
+        "type": "MeshGatewayRoute", "mesh": "default", "name": name,
+        "selectors": [{ "match": { "kuma.io/service": service } }],
         "conf": { "http": { "hostnames": hostnames, "rules": rules } },
     })
 }

@@ -5,7 +5,9 @@ use torii_api_types::explain::GatewayRequest;
 use crate::fixture::{Gateway, HEADERS, HTTPS_PORT, METHODS, PARAMETERS, PATHS, VALUES};
 use crate::seed::SeededRng;
 
-pub(crate) const HOSTS: [&str; 13] = [
+pub(crate) const HOSTS: [&str; 15] = [
+    "h1.org",
+    "H2.org",
     "a.com",
     "b.com",
     "y.a.com",
@@ -21,8 +23,9 @@ pub(crate) const HOSTS: [&str; 13] = [
     "x.a.com.",
 ];
 /// Fragments inserted at a random position in a path. Each has a special meaning to Envoy.
-const SPECIAL_FRAGMENTS: [&str; 14] = [
-    "/", "//", "/.", "/..", "/./", "/../", "%2F", "%5c", "\\", "%2e", "%41", "%20", "^", "%zz",
+const SPECIAL_FRAGMENTS: [&str; 15] = [
+    "/", "//", "/.", "/..", "/./", "/../", "%2F", "%5c", "\\", "%2e", ";v=1", "%41", "%20", "^",
+    "%zz",
 ];
 /// Uncommon methods, including some that Envoy does not recognize.
 const RARE_METHODS: [&str; 12] = [

@@ -1,6 +1,6 @@
 //! Runs the differential test.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -9,13 +9,14 @@ use torii_api_types::explain::{GatewayRequest, RequestOutcome, ResponseSource};
 use torii_explain::explain;
 use torii_mesh::GatewayView;
 use torii_render::{
-    EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer, ScopedRouteTables, XdsSnapshot,
+    EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer, RouteTrees, ScopedRouteTables,
+    TypeUrl, XdsSnapshot,
 };
 
 use crate::client::Client;
 use crate::compare::differences;
 use crate::envoy::Envoy;
-use crate::fixture::{self, Backends, Gateway};
+use crate::fixture::{self, Backends, Gateway, GatewaySize};
 use crate::requests::request;
 use crate::seed::SeededRng;
 
@@ -73,8 +74,9 @@ fn check_gateway(gateway: &Gateway, seed: u64, requests: usize, tally: &Tally) {
     }
 }
 
-/// Renders the resources as a zone sends them, with ECDS and scoped routes.
-fn render_snapshot(view: &GatewayView) -> XdsSnapshot {
+/// Renders the resources as a zone sends them, with ECDS. If `plain`, large tables keep the form of
+/// small ones.
+fn render_snapshot(view: &GatewayView, plain: bool) -> XdsSnapshot {
     let shared = GroupRenderer::default().render(&view.group);
     let mut renderer = PerProxyRenderer::default();
     let rendered = renderer.render(&shared, &PerProxyInput::new(view.proxy.clone()));
@@ -83,7 +85,21 @@ fn render_snapshot(view: &GatewayView) -> XdsSnapshot {
         &rendered.resources,
         &mut EcdsRouteTables::default(),
     );
-    renderer.convert_to_scoped_routes(&ecds, &mut ScopedRouteTables::default())
+    if plain {
+        return ecds;
+    }
+    let scoped = renderer.convert_to_scoped_routes(&ecds, &mut ScopedRouteTables::default());
+    RouteTrees::default().convert(&scoped)
+}
+
+/// Returns whether a snapshot has a matcher tree, and whether it has a scoped listener.
+fn forms(snapshot: &XdsSnapshot) -> (bool, bool) {
+    let mut tables = snapshot.of_type(TypeUrl::Route);
+    let mut listeners = snapshot.of_type(TypeUrl::Listener);
+    (
+        tables.any(|table| String::from_utf8_lossy(&table.body).contains("v3.RouteList")),
+        listeners.any(|listener| listener.scoped),
+    )
 }
 
 /// Returns a label for the request's scheme and outcome.
@@ -106,9 +122,47 @@ fn outcome_label(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
 #[test]
 #[ignore = "needs Envoy"]
 fn route_engine_matches_envoy() {
-    let binary = torii_testing::envoy();
+    let small = GatewaySize {
+        many_routes: false,
+        many_hosts: false,
+    };
     let gateways = setting("TORII_CONFORMANCE_GATEWAYS", 40);
-    let requests = setting("TORII_CONFORMANCE_REQUESTS", 1_500).div_ceil(gateways);
+    let requests = setting("TORII_CONFORMANCE_REQUESTS", 1_500);
+    compare_gateways((gateways, requests), |_| small, false);
+}
+
+/// Sends the same requests to the same large gateways, in the plain form and in the form that a
+/// zone sends.
+#[test]
+#[ignore = "needs Envoy"]
+fn route_engine_matches_envoy_with_large_tables_in_both_forms() {
+    let gateways = (setting("TORII_CONFORMANCE_GATEWAYS", 0) / 10).max(6);
+    let requests = (setting("TORII_CONFORMANCE_REQUESTS", 0) / 10).max(600);
+    let size = |seed: usize| GatewaySize {
+        many_routes: !seed.is_multiple_of(3),
+        many_hosts: seed % 3 != 1,
+    };
+    let plain = compare_gateways((gateways, requests), size, true);
+    assert_eq!(plain, [(false, false)].into());
+    let converted = compare_gateways((gateways, requests), size, false);
+    for form in [(true, false), (false, true), (true, true)] {
+        assert!(converted.contains(&form), "no {form:?} in {converted:?}");
+    }
+}
+
+/// Compares the engine with Envoy for gateways whose size depends on their seed. Returns the
+/// [`forms`] that occurred.
+fn compare_gateways(
+    (gateways, requests): (usize, usize),
+    size: impl Fn(usize) -> GatewaySize,
+    plain: bool,
+) -> BTreeSet<(bool, bool)> {
+    // The tests of this process use the same addresses.
+    static RUNNING: Mutex<()> = Mutex::new(());
+    let _running = RUNNING.lock();
+    let binary = torii_testing::envoy();
+    let mut all_forms = BTreeSet::new();
+    let requests = requests.div_ceil(gateways);
     let first_seed = setting("TORII_CONFORMANCE_SEED", 1);
     println!("{gateways} gateways with seeds from {first_seed}, {requests} requests each");
     let backends = Backends::start();
@@ -119,14 +173,20 @@ fn route_engine_matches_envoy() {
                 let seed = (first_seed + n) as u64;
                 (
                     seed,
-                    fixture::gateway(&mut SeededRng::new(seed), n - start, &backends),
+                    fixture::gateway(
+                        &mut SeededRng::new(seed),
+                        n - start,
+                        size(first_seed + n),
+                        &backends,
+                    ),
                 )
             })
             .collect();
         let snapshots: Vec<_> = batch
             .iter()
-            .map(|(_, gateway)| render_snapshot(&gateway.view))
+            .map(|(_, gateway)| render_snapshot(&gateway.view, plain))
             .collect();
+        all_forms.extend(snapshots.iter().map(forms));
         let addresses: Vec<_> = batch
             .iter()
             .flat_map(|(_, gateway)| gateway.addresses())
@@ -173,4 +233,5 @@ fn route_engine_matches_envoy() {
         differences.len(),
         printed.join("\n\n")
     );
+    all_forms
 }

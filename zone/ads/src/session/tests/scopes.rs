@@ -188,3 +188,58 @@ fn sotw_response_contains_all_scopes() {
     let names: Vec<_> = set.iter().map(|resource| resource.name.as_str()).collect();
     assert_eq!(names, ["one", "three", "two"]);
 }
+
+#[test]
+fn large_route_config_is_sent_after_small_ones() {
+    let before = hosts(1, &[("all", "", "blue"), ("one", "", "blue")]);
+    let mut envoy = started(&before, &["all", "one"]);
+    let large = "x".repeat(100_000);
+    envoy.desired(&hosts(2, &[("all", &large, "blue"), ("one", "x", "blue")]));
+    let sent = envoy.sent();
+    let names = sent.iter().map(|response| &*response.upserts[0].name);
+    assert_eq!(names.collect::<Vec<_>>(), ["one", "all"]);
+}
+
+#[test]
+fn second_listener_switches_to_scopes_after_they_arrive() {
+    let with_second = |revision, second, hosts: &[(&str, &str, &str)]| {
+        let mut resources = vec![scoped_listener("l", ""), second];
+        resources.extend(host_resources(hosts));
+        config(revision, &resources)
+    };
+    let one = ("one", "", "blue");
+    let mut envoy = started(&with_second(1, listener("m", "", &[]), &[one]), &["one"]);
+    let scoped = scoped_listener("m", "scoped");
+    envoy.desired(&with_second(2, scoped, &[one, ("two", "", "blue")]));
+    let scopes = envoy.expect_one("H+two");
+    envoy.subscribe(R, &["two"]);
+    let routes = envoy.expect_one("R+two");
+    envoy.ack(&scopes);
+    envoy.expect_none();
+    envoy.ack(&routes);
+    envoy.expect_one("L+m");
+}
+
+#[test]
+fn truncated_rejection_of_scoped_listener_gets_reason_from_unscoped_form() {
+    let one = [("one", "", "blue")];
+    let mut envoy = started(&hosts(1, &one), &["one"]);
+    let (_, mut invalid) = scoped_listener("l", "invalid");
+    let unscoped = Arc::new(listener("l", "invalid, unscoped", &[]).1);
+    invalid.unscoped = Some(unscoped.clone());
+    envoy.desired(&config(
+        2,
+        &[vec![(L, invalid)], host_resources(&one)].concat(),
+    ));
+    let dump = "goo.gle/debugonly \nname: \"l\"";
+    let scoped = envoy.expect_one("L+l");
+    envoy.respond(&scoped, Some(&format!("{dump}...(truncated)")));
+    let progress = envoy.progress();
+    assert!(progress.pending && progress.rejections.is_empty());
+    let second = envoy.expect_one("L+l");
+    assert_eq!(second.upserts, [unscoped]);
+    envoy.respond(&second, Some(&format!("{dump}\n: too large")));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().rejections[0].message, "too large");
+    assert_eq!(envoy.progress().acknowledged, Revision(1));
+}

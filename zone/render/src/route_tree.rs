@@ -1,0 +1,145 @@
+//! Converts large virtual hosts to a matcher tree on the path, so that the cost of a request does
+//! not depend on the number of routes (decision 011).
+//!
+//! The tree only narrows the search. It maps path prefixes to route lists, and each list has every
+//! route that can match a path that selects it, unchanged and in the original order. Envoy still
+//! evaluates the routes' own matches, so it selects the same route as from the full list.
+//!
+//! The conversion runs last, on the output of the renderer and of ProxyTemplates.
+
+mod leaves;
+mod path_key;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use torii_proto::envoy::config::route::v3::Route;
+use torii_proto::envoy::google::protobuf::Any;
+use torii_proto::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
+use torii_proto::envoy::xds::core::v3::TypedExtensionConfig;
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::on_match::OnMatch as Outcome;
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherTree, OnMatch};
+
+use crate::gateway::route::{self, ROUTES};
+use crate::host_rewrite::HostRewriter;
+use crate::policy::{fault_injection, rate_limit};
+use crate::resource::{XdsResource, XdsSnapshot};
+use crate::{ecds, filter_config, wire};
+
+use leaves::TreeRoute;
+use path_key::PathKey;
+
+/// Number of Envoy routes from which a virtual host becomes a tree.
+const MIN_ROUTES: usize = 100;
+
+/// Field number of `VirtualHost.matcher`.
+const MATCHER_FIELD: u32 = 21;
+/// Field number of `Matcher.matcher_tree`.
+const TREE_FIELD: u32 = 2;
+/// Field number of `Matcher.on_no_match`.
+const NO_MATCH_FIELD: u32 = 3;
+/// Field number of `MatcherTree.prefix_match_map`.
+const PREFIX_MAP_FIELD: u32 = 3;
+/// Field number of `MatchMap.map` and of `RouteList.routes`.
+const ENTRIES_FIELD: u32 = 1;
+
+/// Converts the large virtual hosts of one gateway group to matcher trees. Unchanged results are
+/// reused between calls.
+#[derive(Debug, Default)]
+pub struct RouteTrees(HostRewriter);
+
+impl RouteTrees {
+    /// Returns `snapshot` with a matcher tree in place of each long route list.
+    pub fn convert(&mut self, snapshot: &XdsSnapshot) -> XdsSnapshot {
+        self.0.rewrite(snapshot, allows_trees, convert_host)
+    }
+}
+
+/// Returns whether a route configuration lacks the options that Envoy does not apply to a tree. Only
+/// a ProxyTemplate sets them.
+fn allows_trees(resource: &XdsResource) -> bool {
+    route::decode_config_head(&resource.body).is_some_and(|head| {
+        !head.ignore_path_parameters_in_path_matching
+            && !head.validate_clusters.is_some_and(|flag| flag.value)
+    })
+}
+
+/// Returns the encoded virtual host as a tree, or `None` if a tree would not shorten the search.
+fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
+    let (routes, others): (Vec<_>, Vec<_>) =
+        wire::fields(host).partition(|field| field.tag == ROUTES);
+    if routes.len() < MIN_ROUTES || others.iter().any(|field| field.tag == MATCHER_FIELD) {
+        return None;
+    }
+    let decoded = routes.iter().map(|field| {
+        let route = Route::decode(field.content.clone()).ok()?;
+        Some(TreeRoute {
+            key: PathKey::new(route.r#match.as_ref()?),
+            can_copy: is_stateless(&route),
+        })
+    });
+    let decoded: Vec<_> = decoded.collect::<Option<_>>()?;
+    let mut leaves = leaves::partition(&decoded);
+    if leaves.len() < 2 {
+        return None;
+    }
+    let unmatched = leaves.remove("");
+    let encode = |indexes: &[usize]| route_list(indexes.iter().map(|i| &routes[*i].content));
+    let input = HttpRequestHeaderMatchInput {
+        header_name: ":path".to_owned(),
+    };
+    let mut tree = MatcherTree {
+        input: Some(extension("path", wire::any(&input))),
+        tree_type: None,
+    }
+    .encode_to_vec();
+    let entries = leaves.iter().map(|(key, list)| (*key, encode(list)));
+    let entries = wire::encode_map(ENTRIES_FIELD, entries);
+    wire::append(&mut tree, PREFIX_MAP_FIELD, &entries);
+    let mut matcher = Vec::new();
+    wire::append(&mut matcher, TREE_FIELD, &tree);
+    if let Some(list) = unmatched {
+        wire::append(&mut matcher, NO_MATCH_FIELD, &encode(&list));
+    }
+    let others: Vec<&[u8]> = others.iter().map(|field| &*field.raw).collect();
+    let mut output = others.concat();
+    wire::append(&mut output, MATCHER_FIELD, &matcher);
+    Some(output)
+}
+
+/// Returns whether copies of a route behave like one route. Each copy of an inline rate limit would
+/// have its own token bucket, and an unknown filter may keep state too.
+fn is_stateless(route: &Route) -> bool {
+    let mut configs = route.typed_per_filter_config.iter();
+    configs.all(|(filter, config)| match filter.as_str() {
+        rate_limit::FILTER => *config == filter_config::disabled(),
+        fault_injection::FILTER => true,
+        other => ecds::is_rate_limit_filter(other),
+    })
+}
+
+/// Encodes an `OnMatch` whose action is the list of these encoded routes.
+fn route_list<'a>(routes: impl Iterator<Item = &'a Bytes>) -> Vec<u8> {
+    let mut list = Any {
+        type_url: "type.googleapis.com/envoy.config.route.v3.RouteList".to_owned(),
+        value: Vec::new(),
+    };
+    for route in routes {
+        wire::append(&mut list.value, ENTRIES_FIELD, route);
+    }
+    OnMatch {
+        on_match: Some(Outcome::Action(extension("routes", list))),
+        ..OnMatch::default()
+    }
+    .encode_to_vec()
+}
+
+fn extension(name: &str, config: Any) -> TypedExtensionConfig {
+    TypedExtensionConfig {
+        name: name.to_owned(),
+        typed_config: Some(config),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,85 @@
+//! Chooses the path prefixes of a matcher tree, and the routes to list under each.
+//!
+//! Envoy selects the longest prefix of the path and never leaves its list, even if no route in it
+//! matches (`findings/envoy-route-list-ends-matcher-search.sh`). A list must therefore repeat the
+//! routes with shorter keys that can match its paths. A prefix gets a list only if it has at least
+//! as many routes of its own as it must repeat, so all lists together hold at most twice as many
+//! routes as the virtual host.
+
+use std::collections::BTreeMap;
+
+use crate::route_tree::path_key::PathKey;
+
+/// Minimum number of routes that a prefix needs for a list of its own. Envoy checks a few more
+/// routes faster than it loads another list.
+const MIN_OWN_ROUTES: usize = 4;
+
+/// The properties of a route that determine its place in the tree.
+#[derive(Debug)]
+pub(super) struct TreeRoute {
+    pub(super) key: PathKey,
+    /// Whether the route may be in more than one list.
+    pub(super) can_copy: bool,
+}
+
+/// Ascending indexes of routes, by path prefix. The empty prefix is for all remaining requests.
+pub(super) type Leaves<'a> = BTreeMap<&'a str, Vec<usize>>;
+
+/// Distributes routes over prefixes. The list of the longest prefix of any path contains every
+/// route whose key allows that path. No list is empty.
+pub(super) fn partition(routes: &[TreeRoute]) -> Leaves<'_> {
+    let mut sorted: Vec<usize> = (0..routes.len()).collect();
+    sorted.sort_by_key(|index| &routes[*index].key.text);
+    let mut builder = Builder {
+        routes,
+        inherited: Vec::new(),
+        leaves: Leaves::new(),
+    };
+    let mut rest = builder.place(&sorted, 0);
+    if !rest.is_empty() {
+        rest.sort_unstable();
+        builder.leaves.insert("", rest);
+    }
+    builder.leaves
+}
+
+struct Builder<'a> {
+    routes: &'a [TreeRoute],
+    /// The routes with shorter keys that can match paths with the current prefix.
+    inherited: Vec<usize>,
+    leaves: Leaves<'a>,
+}
+
+impl Builder<'_> {
+    /// Creates the lists for `group`, which is sorted by key and shares a prefix of `depth` bytes.
+    /// Returns the routes that are left for the list of a shorter prefix.
+    fn place(&mut self, group: &[usize], depth: usize) -> Vec<usize> {
+        let routes = self.routes;
+        if group.len() < MIN_OWN_ROUTES.max(self.inherited.len()) {
+            return group.to_vec();
+        }
+        let text = |index: usize| routes[index].key.text.as_str();
+        let next_byte = |index: usize| text(index).as_bytes()[depth];
+        let (ending, longer) = group.split_at(group.partition_point(|i| text(*i).len() == depth));
+        let mut own = ending.to_vec();
+        for child in longer.chunk_by(|left, right| next_byte(*left) == next_byte(*right)) {
+            let byte = next_byte(child[0]);
+            let shared = ending.iter().filter(|i| routes[**i].key.allows_next(byte));
+            if shared.clone().any(|index| !routes[*index].can_copy) {
+                own.extend(child);
+                continue;
+            }
+            let count = self.inherited.len();
+            self.inherited.extend(shared);
+            own.extend(self.place(child, depth + 1));
+            self.inherited.truncate(count);
+        }
+        if depth > 0 && own.len() >= MIN_OWN_ROUTES.max(self.inherited.len()) {
+            own.extend(&self.inherited);
+            own.sort_unstable();
+            let prefix = &text(group[0])[..depth];
+            self.leaves.insert(prefix, std::mem::take(&mut own));
+        }
+        own
+    }
+}
