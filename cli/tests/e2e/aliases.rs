@@ -127,7 +127,9 @@ fn earlier_variables_apply_unless_current_ones_are_set() {
             );
         }
         let help = torii(&format!("{command} run --help"), &[]);
-        assert!(has_word(&help, &current), "{help}");
+        // The flag is obsolete under both of its names.
+        let is_listed = flag != "scoped-routes";
+        assert_eq!(has_word(&help, &current), is_listed, "{help}");
         assert!(!has_word(&help, &earlier), "{help}");
     }
 }

@@ -45,24 +45,25 @@ async fn chromium_works_through_gateway() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-clients`"]
 async fn all_clients_work_through_gateway() {
-    run_cases(&[], CASES.iter().chain(SLOW_CASES).collect()).await;
+    run_cases("", CASES.iter().chain(SLOW_CASES).collect()).await;
 }
 
 /// The `scoped_routes` module has the quick equivalent.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-clients`"]
 async fn all_clients_work_through_gateway_with_scoped_routes() {
-    run_cases(&["--scoped-routes"], CASES.iter().collect()).await;
+    run_cases(&crate::scoped_routes::many_hosts(), CASES.iter().collect()).await;
 }
 
 async fn run_client(client: Client) {
     let cases = CASES.iter().filter(|case| case.client == client);
-    run_cases(&[], cases.collect()).await;
+    run_cases("", cases.collect()).await;
 }
 
-async fn run_cases(zone_arguments: &[&str], cases: Vec<&Case>) {
+/// Runs the cases against a gateway with the additional routes in the YAML `extra_routes`.
+async fn run_cases(extra_routes: &str, cases: Vec<&Case>) {
     assert!(!cases.is_empty());
-    let fixture = ClientFixture::start(zone_arguments).await;
+    let fixture = ClientFixture::start(extra_routes).await;
     let mut by_client: BTreeMap<Client, Vec<&Case>> = BTreeMap::new();
     for case in cases {
         by_client.entry(case.client).or_default().push(case);

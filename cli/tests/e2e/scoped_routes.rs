@@ -1,16 +1,35 @@
-//! `torii zone run --scoped-routes`: gateways with one route configuration per host route requests
-//! like any other gateway. `make test-clients` also runs all client cases in this mode.
+//! Large gateways get one route configuration per host and matcher trees, and route requests like
+//! any other gateway. `make test-clients` also runs all client cases with scoped routes.
+
+mod thresholds;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::JoinHandle;
-use torii_local::{Playground, wait_until};
+use torii_local::{HttpProbe, Playground, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge-gateway, selectors: [{match: {kuma.io/service: edge-gateway}}], \
                        conf: {listeners: [{port: 8080, protocol: HTTP}]}}\n---\n";
+/// A ProxyTemplate that makes Envoy reject the listener.
+const INVALID_PATCH: &str = r#"
+type: ProxyTemplate
+mesh: default
+name: invalid
+selectors: [{match: {kuma.io/service: edge-gateway}}]
+conf:
+  imports: [gateway-proxy]
+  modifications:
+  - networkFilter:
+      operation: patch
+      match: {name: envoy.filters.network.http_connection_manager}
+      value: |
+        typedConfig:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          maxRequestHeadersKb: 100000
+"#;
 /// The marker for requests that match no route.
 const NO_ROUTE: &str = "404";
 
@@ -32,10 +51,28 @@ fn route(name: &str, hostnames: &str, marker: &str) -> String {
     )
 }
 
+/// Returns a route that adds enough hosts for a listener without a hostname to use scoped routes.
+pub(crate) fn many_hosts() -> String {
+    let hostnames: Vec<_> = (0..50).map(|n| format!("host-{n}.test")).collect();
+    route("many-hosts", &hostnames.join(", "), "filler")
+}
+
 /// Returns the marker in the response for `host`, or the status code if it is not 200.
 async fn request_marker(playground: &Playground, host: &str) -> Result<String, String> {
-    let url = playground.layout().gateway_url(0);
-    let response = playground.probe().get(&url, Some(host)).await?;
+    marker_at(playground, playground.probe(), (host, "")).await
+}
+
+/// Like [`request_marker`], for a path without its leading slash. The request also tries to select
+/// the route configuration of another host.
+async fn marker_at(
+    playground: &Playground,
+    probe: &HttpProbe,
+    (host, path): (&str, &str),
+) -> Result<String, String> {
+    let request = http::Request::get(playground.layout().gateway_url(0) + "/" + path)
+        .header("host", host)
+        .header("x-torii-table", "edge-gateway/HTTP/8080/host-1.test");
+    let response = probe.send(request.body(()).unwrap()).await?;
     Ok(match response.status.as_u16() {
         200 => response.header("x-mark").to_owned(),
         status => status.to_string(),
@@ -68,7 +105,7 @@ async fn wait_for_markers(playground: &Playground, phase: &str, hosts: &[(&str, 
     }
 }
 
-/// Continuously sends requests to a host whose route does not change.
+/// Continuously sends requests to a host and path whose route does not change.
 struct BackgroundClient {
     stop: Arc<AtomicBool>,
     /// Returns the number of requests and the unexpected results.
@@ -76,14 +113,19 @@ struct BackgroundClient {
 }
 
 impl BackgroundClient {
-    fn start(playground: &Arc<Playground>, host: &'static str, marker: &'static str) -> Self {
+    fn start(
+        playground: &Arc<Playground>,
+        target: (&'static str, &'static str),
+        marker: &'static str,
+    ) -> Self {
         let stop = Arc::<AtomicBool>::default();
         let (playground, stopped) = (playground.clone(), stop.clone());
         let task = tokio::spawn(async move {
             let (mut total, mut failures) = (0, Vec::new());
+            let probe = HttpProbe::new();
             while !stopped.load(Ordering::Relaxed) {
                 total += 1;
-                match request_marker(&playground, host).await {
+                match marker_at(&playground, &probe, target).await {
                     Ok(actual) if actual == marker => {}
                     Ok(other) | Err(other) => failures.push(other),
                 }
@@ -109,7 +151,8 @@ impl BackgroundClient {
 #[ignore = "needs Envoy"]
 async fn scoped_routes_are_added_updated_and_removed() {
     let mut options = with_envoy();
-    options.zone_arguments = vec!["--scoped-routes".to_owned()];
+    // The obsolete flag is accepted and has no effect.
+    options.zone_arguments = vec!["--scoped-routes=false".to_owned()];
     let playground = Arc::new(
         Playground::start(options.nodes(1).zones(&["east"]))
             .await
@@ -122,6 +165,7 @@ async fn scoped_routes_are_added_updated_and_removed() {
     delete("edge-gateway-route").await;
     let initial_resources = [
         GATEWAY.to_owned(),
+        many_hosts(),
         route("one", "one.example.com", "first"),
         route("wild", "'*.example.com'", "wild"),
         route("many", "two.example.org, three.example.org", "many"),
@@ -150,8 +194,8 @@ async fn scoped_routes_are_added_updated_and_removed() {
     }
 
     let clients = [
-        BackgroundClient::start(&playground, "other.example.com", "wild"),
-        BackgroundClient::start(&playground, "Three.Example.org:8080", "many"),
+        BackgroundClient::start(&playground, ("other.example.com", ""), "wild"),
+        BackgroundClient::start(&playground, ("Three.Example.org:8080", ""), "many"),
     ];
     let changed = route("one", "one.example.com", "second");
     playground.apply_and_wait(&changed).await.unwrap();
@@ -197,6 +241,10 @@ async fn scoped_routes_are_added_updated_and_removed() {
         &expected_after_restart,
     )
     .await;
+
+    // Envoy prints the whole listener before the reason for this kind of error.
+    let error = playground.apply_and_wait(INVALID_PATCH).await.unwrap_err();
+    assert!(error.to_string().contains("MaxRequestHeadersKb"), "{error}");
     let playground = Arc::into_inner(playground).unwrap();
     playground.stop().await;
 }

@@ -31,10 +31,9 @@ pub(super) struct ClientFixture {
 
 impl ClientFixture {
     /// Starts the deployment with extra arguments for `torii zone run`.
-    pub(super) async fn start(zone_arguments: &[&str]) -> Self {
+    pub(super) async fn start(extra_routes: &str) -> Self {
         let mut options = with_envoy().nodes(1).zones(&["east"]);
         options.apps = false;
-        options.zone_arguments = zone_arguments.iter().map(ToString::to_string).collect();
         let playground = Playground::start(options).await.unwrap();
         let address = playground.layout().zone_address(0);
         let socket_address = |port| SocketAddr::from((address, port));
@@ -86,7 +85,10 @@ impl ClientFixture {
                 .await;
         }
         let secret = fixture.prepare_home();
-        let documents = format!("{secret}---\n{}", include_str!("resources.yaml"));
+        let documents = format!(
+            "{extra_routes}{secret}---\n{}",
+            include_str!("resources.yaml")
+        );
         fixture.playground.apply_and_wait(&documents).await.unwrap();
         fixture.with_nginx().await
     }

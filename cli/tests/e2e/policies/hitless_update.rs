@@ -8,6 +8,7 @@ use torii_local::{gateway, route_with_header, wait_until};
 
 use super::fixture::{PolicyFixture, SERVICE, TCP_PORT, route};
 use crate::DEADLINE;
+use crate::scoped_routes::many_hosts;
 
 /// Example name and resource kind of each policy.
 const POLICIES: [(&str, &str); 6] = [
@@ -131,12 +132,10 @@ pub(super) async fn rate_limit_counter_survives_unrelated_changes(fixture: &Poli
 pub(super) async fn rate_limit_applies_to_wildcard_hosts_with_scoped_routes(
     fixture: &PolicyFixture,
 ) {
-    let zone = &fixture.playground.zone("east").unwrap().control_plane;
-    zone.set_variable("TORII_ZONE_SCOPED_ROUTES", Some("true"));
-    zone.restart().await.unwrap();
-    fixture.playground.wait_zone_ready("east").await.unwrap();
-    let wildcard = gateway().replace("foo.example.com", "'*.example.com'");
-    fixture.apply(&wildcard).await;
+    let any_host = gateway().replace("      hostname: foo.example.com\n", "");
+    fixture
+        .apply(&format!("{any_host}---\n{}", many_hosts()))
+        .await;
     let replacements = [("interval: 10s", "interval: 1h")];
     fixture.apply_modified("rate-limit", &replacements).await;
     for _ in 0..3 {

@@ -1,0 +1,136 @@
+//! No request fails or is misrouted while a gateway grows past the thresholds for matcher trees and
+//! scoped routes, or shrinks below them.
+
+use std::sync::Arc;
+
+use torii_local::{HttpProbe, Playground, wait_until};
+
+use super::{BackgroundClient, GATEWAY, NO_ROUTE, many_hosts, marker_at, route, wait_for_markers};
+use crate::{DEADLINE, with_envoy};
+
+const SERVICE: &str = "demo-app_kuma-demo_svc_5000";
+const HOST: &str = "shop.example.org";
+
+/// Returns a route for [`HOST`] with these matches, which sets `marker` in a response header.
+fn shop_route(marker: &str, matches: &str) -> String {
+    format!(
+        "{{type: MeshGatewayRoute, mesh: default, name: {marker}, selectors: [{{match: {{kuma.io/service: edge-gateway}}}}], conf: \
+         {{http: {{hostnames: [{HOST}], rules: [{{matches: [{matches}], filters: [{{responseHeader: {{set: [{{name: x-mark, value: \
+         {marker}}}]}}}}], backends: [{{destination: {{kuma.io/service: {SERVICE}}}}}]}}]}}}}}}\n---\n"
+    )
+}
+
+/// Returns enough routes for a matcher tree. They need a header that no request has.
+fn many_paths() -> String {
+    let matches = (0..100).map(|n| {
+        format!("{{path: {{match: PREFIX, value: /api/{n}}}, headers: [{{name: x-canary, match: PRESENT}}]}}")
+    });
+    shop_route("many-paths", &matches.collect::<Vec<_>>().join(", "))
+}
+
+/// Waits until Envoy has or lacks a matcher tree, and until its listener is or is not scoped.
+async fn wait_for_form(playground: &Playground, tree: bool, scoped: bool) {
+    for (query, field, expected) in [
+        ("dynamic_route_configs", "prefix_match_map", tree),
+        ("dynamic_listeners&mask=active_state", "scoped_rds", scoped),
+    ] {
+        let path = format!("/config_dump?resource={query}");
+        wait_until(&format!("{field} is {expected}"), DEADLINE, || async {
+            let dump = playground.envoy_admin("east", &path).await;
+            let dump = dump.map_err(|error| error.to_string())?;
+            (dump.contains(field) == expected).then_some(()).ok_or(dump)
+        })
+        .await
+        .unwrap();
+    }
+}
+
+/// Returns Envoy's count of replaced listeners.
+async fn replaced_listeners(playground: &Playground) -> String {
+    let path = "/stats?filter=listener_manager.listener_modified";
+    playground.envoy_admin("east", path).await.unwrap()
+}
+
+/// Runs `switch`, which replaces the listener, and checks that a connection to the old listener
+/// follows a later change.
+async fn check_old_connection(playground: &Playground, marker: &str, switch: impl AsyncFnOnce()) {
+    let target = ("changing.example.org", "");
+    let old = HttpProbe::new();
+    marker_at(playground, &old, target).await.unwrap();
+    switch().await;
+    let changed = route("changing", target.0, marker);
+    playground.apply_and_wait(&changed).await.unwrap();
+    // Envoy acknowledges a change before its worker has it. The worker applies changes in order, so
+    // it has this one once it serves a later one.
+    let later = route("later", "later.example.org", marker);
+    playground.apply_and_wait(&later).await.unwrap();
+    wait_for_markers(playground, marker, &[("later.example.org", marker)]).await;
+    // A draining listener closes the connection after this response, so there is one attempt.
+    assert_eq!(marker_at(playground, &old, target).await.unwrap(), marker);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn requests_succeed_while_gateway_crosses_thresholds() {
+    let options = with_envoy().nodes(1).zones(&["east"]);
+    let playground = Arc::new(Playground::start(options).await.unwrap());
+    let apply = async |yaml: &str| drop(playground.apply_and_wait(yaml).await.unwrap());
+    let delete = async |name: &str| {
+        let command = ["delete", "meshgatewayroute", name, "--wait=60s"];
+        playground.torii(&command, "").await.unwrap();
+    };
+    delete("edge-gateway-route").await;
+    let resources = [
+        GATEWAY.to_owned(),
+        route("wild", "'*.example.com'", "wild"),
+        route("changing", "changing.example.org", "first"),
+        shop_route("api", "{path: {match: PREFIX, value: /api}}"),
+        shop_route("regex", "{path: {match: REGEX, value: '.*[.]png'}}"),
+    ];
+    apply(&resources.concat()).await;
+    let cases = [
+        ((HOST, "api/71/items?page=2"), "api"),
+        (("Shop.Example.org:8080", "logo.png"), "regex"),
+        ((HOST, "apis"), NO_ROUTE),
+        (("a.example.com", ""), "wild"),
+    ];
+    for (target, marker) in cases {
+        wait_until(&format!("{target:?} is served"), DEADLINE, || async {
+            let actual = marker_at(&playground, playground.probe(), target).await?;
+            (actual == marker).then_some(()).ok_or(actual)
+        })
+        .await
+        .unwrap();
+    }
+    let clients =
+        cases.map(|(target, marker)| BackgroundClient::start(&playground, target, marker));
+
+    // The second round switches to scoped routes while a scoped listener still drains.
+    for round in 0..2 {
+        let before = replaced_listeners(&playground).await;
+        apply(&many_paths()).await;
+        wait_for_form(&playground, true, false).await;
+        assert_eq!(replaced_listeners(&playground).await, before);
+
+        check_old_connection(&playground, &format!("grown-{round}"), async || {
+            apply(&many_hosts()).await;
+            wait_for_form(&playground, true, true).await;
+        })
+        .await;
+
+        let before = replaced_listeners(&playground).await;
+        delete("many-paths").await;
+        wait_for_form(&playground, false, true).await;
+        assert_eq!(replaced_listeners(&playground).await, before);
+
+        check_old_connection(&playground, &format!("shrunk-{round}"), async || {
+            delete("many-hosts").await;
+            wait_for_form(&playground, false, false).await;
+        })
+        .await;
+    }
+    for client in clients {
+        client.finish().await;
+    }
+    Arc::into_inner(playground).unwrap().stop().await;
+}
