@@ -278,9 +278,10 @@ def check_dataplane_key_rotation(cluster):
     torii_in_zone(cluster, f"delete secret {old_key} --mesh default")
     cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("zone").crash()
     assert_new_route_served(cluster, "new-proxy-key", "the gateway reconnects after the old key is deleted")
+    reported = lambda: json.loads(torii_in_zone(cluster, "status -o json"))["zones"][0]["proxies"]
     cluster.wait_until(
         "the sidecar reconnects as well",
-        lambda: cluster.api.get(f"{KUMA_API}/meshes/default")["status"]["served"] == "2/2",
+        lambda: [proxy["state"] for proxy in reported() if proxies[1].name in proxy["id"]] == ["acknowledged"],
     )
 
 
