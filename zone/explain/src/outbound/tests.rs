@@ -263,6 +263,16 @@ fn cross_mesh_backend_names_listener_and_zone() {
 }
 
 #[test]
+fn cross_mesh_backend_finds_gateway_with_wildcard_selector() {
+    let any_service = "{type: MeshGateway, mesh: beta, name: xgw, selectors: [{match: {kuma.io/service: '*'}}], \
+        conf: {listeners: [{port: 9080, protocol: HTTP, crossMesh: true, hostname: default.mesh}]}}";
+    let explanation = explain_url(&index(&[any_service]), "web", "http://default.mesh:9080");
+    let gateway = backends_of(&explanation)[0].gateway.as_ref();
+    let found = gateway.map(|gateway| (&*gateway.name, gateway.port));
+    assert_eq!(found, Some(("xgw", 9080)), "{explanation:?}");
+}
+
+#[test]
 fn cross_mesh_listener_denies_sidecar_that_its_permission_omits() {
     for (source, status) in [
         ("kuma.io/mesh: default, kuma.io/service: web", None),
