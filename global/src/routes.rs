@@ -351,6 +351,7 @@ impl GlobalRouteState {
             clock::now(),
         );
         problems.extend(node_problems);
+        problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
         problems.extend(zones::withheld_secret_problems(&view));
         problems.extend(

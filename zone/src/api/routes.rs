@@ -271,6 +271,7 @@ impl ZoneRouteState {
         let zone = self.reported_zone();
         let credentials = self.expiring_credentials(caller, zone.token);
         let (expirations, mut problems) = expiry::report(&credentials, clock::now());
+        problems.extend(problems::template_warnings(&view));
         problems.extend(
             self.reconcile_status
                 .blocked()

@@ -63,6 +63,9 @@ pub(super) async fn modifications_are_applied_independently(fixture: &PolicyFixt
     let without_import =
         modified_example("proxy-template", &[("- gateway-proxy", "- default-proxy")]);
     fixture.apply(&without_import).await;
+    fixture
+        .wait_for_status_line(&["ProxyTemplate default/edge", "has no effect on sidecars"])
+        .await;
     wait_until("the gateway has no listeners", DEADLINE, || async {
         match fixture.status_code(0, 8080, "/").await {
             Err(_) => Ok(()),

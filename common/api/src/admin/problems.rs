@@ -1,8 +1,8 @@
 //! The parts of the status evaluation that both control planes share: the resources that gateways
-//! must serve, and the metric.
+//! must serve, settings without effect, and the metric.
 
-use torii_api_types::status::{ProblemCategory, Severity, Status};
-use torii_resource::kinds::{MeshGateway, MeshGatewayRoute};
+use torii_api_types::status::{ProblemCategory, ReportedProblem, Severity, Status};
+use torii_resource::kinds::{MeshGateway, MeshGatewayRoute, ProxyTemplate};
 use torii_resource::{Kind as _, Resource};
 use torii_store::View;
 
@@ -19,6 +19,27 @@ pub fn gateway_resources(view: &View) -> impl Iterator<Item = &Resource> {
     ];
     let resources = kinds.into_iter().flat_map(|kind| view.list(kind));
     resources.map(|resource| &**resource)
+}
+
+/// Returns the warnings that writing each ProxyTemplate produced. They also concern sidecars, which
+/// do not read ProxyTemplates and therefore report nothing about them.
+pub fn template_warnings(view: &View) -> Vec<ReportedProblem> {
+    let mut problems = Vec::new();
+    for template in view.list(ProxyTemplate::DESCRIPTOR.name) {
+        let warnings = ProxyTemplate::DESCRIPTOR.warnings(&template.spec);
+        problems.extend(
+            warnings
+                .unwrap_or_default()
+                .iter()
+                .map(|warning| ReportedProblem {
+                    resource: template.key.to_string(),
+                    field: warning.field.clone(),
+                    reason: warning.reason.clone(),
+                    ..ReportedProblem::default()
+                }),
+        );
+    }
+    problems
 }
 
 /// Sets [`METRIC`] from an evaluated status.
