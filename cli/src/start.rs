@@ -9,8 +9,14 @@ use crate::argv::normalize;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error};
 
+/// Worker threads of the agent. Each has its own stack and heap, and the default of one per core would
+/// make the agent's memory grow with the size of the node.
+const AGENT_THREADS: usize = 2;
+
 /// Parses the process arguments, runs the command and prints any error.
 pub fn main() -> ExitCode {
+    // Parsing the arguments already allocates.
+    torii_runtime::memory::disable_huge_pages();
     let torii = match Torii::parse_args(normalize(std::env::args_os())) {
         Ok(torii) => torii,
         Err(error) => return print_parse_error(&error).into(),
@@ -39,13 +45,13 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
     if let Command::ExecChild(exec) = command {
         return Err(exec.run());
     }
-    if matches!(command, Command::Zone(_) | Command::Global(_)) {
-        // Not for the agent, because Envoy would inherit the setting.
-        torii_runtime::memory::disable_huge_pages();
-    }
     // An error means that a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    if matches!(command, Command::Dp(_)) {
+        runtime.worker_threads(AGENT_THREADS);
+    }
+    let runtime = runtime
         .enable_all()
         .build()
         .map_err(|error| Failure::Other(format!("failed to start the runtime: {error}")))?;

@@ -235,3 +235,35 @@ async fn running_gateway_follows_zone_that_lost_its_disk() {
     wait_for_change_header(&playground, "the gateway trusts the new CA", "new CA").await;
     playground.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn agent_uses_no_huge_pages_and_few_threads_and_envoy_may_use_huge_pages() {
+    let playground = Playground::start(with_envoy().nodes(1).zones(&[ZONE]));
+    let playground = playground.await.unwrap();
+    let gateway = playground.gateway(ZONE).unwrap();
+    // Tokio takes this variable in place of the number of cores.
+    gateway.set_variable("TOKIO_WORKER_THREADS", Some("64"));
+    gateway.restart().await.unwrap();
+    let ready = || playground.request(ZONE, "/");
+    wait_until("Envoy responds", DEADLINE, ready).await.unwrap();
+
+    let status = |pid: &str, field: &str| {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        let value = status.lines().find_map(|line| line.strip_prefix(field))?;
+        Some(value.trim().to_owned())
+    };
+    let agent = gateway.id().await.unwrap().to_string();
+    let threads: u32 = status(&agent, "Threads:").unwrap().parse().unwrap();
+    assert!(threads < 32, "{threads} threads");
+    assert_eq!(status(&agent, "THP_enabled:").unwrap(), "0");
+    let processes = std::fs::read_dir("/proc").unwrap();
+    let envoy = processes
+        .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
+        .find(|pid| status(pid, "PPid:").as_ref() == Some(&agent));
+    // The field is always 0 on a kernel without huge pages.
+    let supported = std::path::Path::new("/sys/kernel/mm/transparent_hugepage").exists();
+    let enabled = status(&envoy.unwrap(), "THP_enabled:").unwrap();
+    assert_eq!(enabled == "1", supported);
+    playground.stop().await;
+}

@@ -49,12 +49,14 @@ impl Launcher {
     }
 }
 
-/// Sets the parent-death signal and executes `program`. Returns only on failure.
+/// Sets the parent-death signal and executes `program` with the host's setting for huge pages, which
+/// Envoy's allocator is designed to use. Returns only on failure.
 pub fn exec_with_parent_death_signal(
     parent: u32,
     program: &OsStr,
     arguments: &[OsString],
 ) -> io::Error {
+    crate::memory::reset_huge_pages();
     match set_death_signal(parent) {
         Ok(()) => Command::new(program).args(arguments).exec(),
         Err(error) => error,
