@@ -3,7 +3,7 @@
 
 use torii_api_types::status::{ProblemCategory, ReportedProblem, Severity, Status};
 use torii_resource::kinds::{MeshGateway, MeshGatewayRoute, ProxyTemplate};
-use torii_resource::{Kind as _, Resource};
+use torii_resource::{Kind as _, Resource, registry};
 use torii_store::View;
 
 /// Gauge with the number of problems in `torii status`.
@@ -26,7 +26,8 @@ pub fn gateway_resources(view: &View) -> impl Iterator<Item = &Resource> {
 pub fn template_warnings(view: &View) -> Vec<ReportedProblem> {
     let mut problems = Vec::new();
     for template in view.list(ProxyTemplate::DESCRIPTOR.name) {
-        let warnings = ProxyTemplate::DESCRIPTOR.warnings(&template.spec);
+        let kind = registry::by_name(ProxyTemplate::DESCRIPTOR.name);
+        let warnings = kind.and_then(|kind| kind.warnings(&template.spec).ok());
         problems.extend(
             warnings
                 .unwrap_or_default()
