@@ -359,7 +359,7 @@ fn log_with_other_format_version_is_not_corrupt() {
         let (disk, _) = reopen(dir.path());
         write(&disk, [append(1, 10)]);
         if in_database {
-            let (slot, value) = (Slot::Frame, vec![2, 0]);
+            let (slot, value) = (Slot::Frame, vec![4, 0]);
             disk.sled
                 .write_synced(&[DiskWrite::Set { slot, value }])
                 .unwrap();
@@ -376,7 +376,7 @@ fn log_with_other_format_version_is_not_corrupt() {
             std::fs::write(path, file).unwrap();
         }
         let error = WalDisk::open(dir.path()).unwrap_err();
-        assert!(matches!(error, OpenError::Config(_)), "{error}");
-        assert!(error.to_string().contains("another version"), "{error}");
+        assert!(matches!(error, OpenError::Newer { .. }), "{error}");
+        assert!(error.to_string().contains("newer version"), "{error}");
     }
 }
