@@ -138,10 +138,15 @@ pub(super) async fn rate_limit_applies_to_wildcard_hosts_with_scoped_routes(
         .await;
     let replacements = [("interval: 10s", "interval: 1h")];
     fixture.apply_modified("rate-limit", &replacements).await;
-    for _ in 0..3 {
-        assert_eq!(fixture.get("/").await.status.as_u16(), 200);
+    let url = fixture.playground.layout().gateway_url(0);
+    // The last host has its own route configuration, which it reaches with both lookups.
+    for hosts in [["foo.example.com"; 2], ["host-1.test", "HOST-1.test"]] {
+        for (n, status) in [200, 200, 200, 429, 429].into_iter().enumerate() {
+            let host = hosts[n % 2];
+            let response = fixture.playground.probe().get(&url, Some(host)).await;
+            assert_eq!(response.unwrap().status.as_u16(), status, "{host} {n}");
+        }
     }
-    assert_eq!(fixture.get("/").await.status.as_u16(), 429);
 }
 
 pub(super) async fn tcp_connection_survives_route_change(fixture: &PolicyFixture) {
