@@ -47,14 +47,19 @@ async fn check_local_zone_is_preferred(playground: &Playground, runner: &mut Exa
         .run("torii generate dataplane-token --dataplane-file east.yaml > east.token")
         .await;
     start_proxy(playground, runner, "east", "east.yaml", "east.token").await;
-    wait_for_body(playground, "the local instance responds", "east").await;
-    for _ in 0..20 {
-        assert_eq!(
-            send_request(playground).await.unwrap(),
-            "east",
-            "no request may go to the remote zone"
-        );
-    }
+    // Requests fail over until the new sidecar and its application are ready. Without a preference,
+    // 30 local responses in a row would be a matter of one in a billion.
+    wait_until("all requests stay in the zone", DEADLINE, || async {
+        for _ in 0..30 {
+            let body = send_request(playground).await?;
+            if body != "east" {
+                return Err(body);
+            }
+        }
+        Ok(())
+    })
+    .await
+    .unwrap();
     runner.kill("--dataplane-file east.yaml").await;
     wait_for_body(playground, "the remote zone responds", "orders from west").await;
 }
