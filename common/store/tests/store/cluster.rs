@@ -306,6 +306,8 @@ async fn cluster_restarts_with_one_node_down() {
 async fn interrupted_membership_change_completes_before_next() {
     let mut cluster =
         Cluster::start(3, |config| config.request_timeout = Duration::from_secs(1)).await;
+    // A leader starts no change before its first entry is committed.
+    write_with_retry(&cluster.store(0), put("first", "1")).await;
     let leader = cluster.leader().await;
     let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
     let ids: Vec<u64> = others

@@ -137,9 +137,12 @@ impl Cluster {
         let address: SocketAddr = config.address.parse().unwrap();
         let store = runtime.spawn(open_when_free(config)).await.unwrap();
         let service = store.peer_service();
+        // A crashed node's runtime closes its listener in the background.
+        let listener = eventually("a free port", async || TcpListener::bind(address).ok()).await;
+        listener.set_nonblocking(true).unwrap();
         runtime
             .spawn(async move {
-                let listener = tokio::net::TcpListener::bind(address).await.unwrap();
+                let listener = tokio::net::TcpListener::from_std(listener).unwrap();
                 let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
                 tokio::spawn(
                     Server::builder()
