@@ -209,7 +209,12 @@ pub(crate) fn gateway(
         let mut route = route(rng, routes, number, &service);
         let hostnames = (0..50).map(|n| format!("h{n}.org"));
         route["conf"]["http"]["hostnames"] = hostnames.collect();
+        route["selectors"] = json!([{ "match": { "kuma.io/service": service } }]);
         documents.push(route);
+        // Only a listener for any host gets a virtual host for each hostname of its routes.
+        let listeners = documents[1]["conf"]["listeners"].as_array_mut().unwrap();
+        listeners.retain(|listener| listener["port"] != 8080 || listener["hostname"] != "*");
+        listeners.push(json!({ "port": 8080, "protocol": "HTTP", "hostname": "*" }));
     }
     // The older of two equal matches wins, so use mixed ages with some ties.
     let created_revisions: Vec<u64> = documents.iter().map(|_| rng.below(3) as u64).collect();
