@@ -239,8 +239,8 @@ impl GlobalFlags {
         let election = self.election_timeout.or(file.election_timeout);
         let defaults = RaftTimeouts::default();
         let raft_timeouts = RaftTimeouts::new(
-            heartbeat.map_or(defaults.heartbeat(), |interval| interval.0),
-            election.map_or(defaults.election(), |timeout| timeout.0),
+            heartbeat.map_or_else(|| defaults.heartbeat(), |interval| interval.0),
+            election.map_or_else(|| defaults.election(), |timeout| timeout.0),
         )?;
         Ok(GlobalConfig {
             history,

@@ -108,7 +108,9 @@ impl LoadedDeployment<'_> {
             let response = probe.get(&gateway.url, HOST).await?;
             let write = response.header("x-write").parse::<usize>().ok();
             let is_served = response.status.is_success() && write >= Some(next);
-            is_served.then_some(()).ok_or(format!("{response:?}"))
+            is_served
+                .then_some(())
+                .ok_or_else(|| format!("{response:?}"))
         })
         .await
         .unwrap();

@@ -126,7 +126,7 @@ impl Store {
     pub fn probe(&self) -> NodeProbe {
         let metrics = self.inner.raft.metrics().borrow_watched().clone();
         let log = self.inner.log_reader.pointers();
-        let vote = log.vote.unwrap_or(Vote::new(0, 0));
+        let vote = log.vote.unwrap_or_else(|| Vote::new(0, 0));
         NodeProbe {
             node: self.inner.local_id,
             term: vote.leader_id.term,

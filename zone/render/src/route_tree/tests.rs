@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use torii_proto::descriptor;
-use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
+use torii_proto::envoy::config::route::v3::route_match::{ConnectMatcher, PathSpecifier};
 use torii_proto::envoy::config::route::v3::{RouteConfiguration, RouteMatch, VirtualHost};
 use torii_proto::envoy::google::protobuf::BoolValue;
 
@@ -55,7 +55,7 @@ fn any_match() -> impl Strategy<Value = (RouteMatch, bool)> {
             0..40 => PathSpecifier::Path(text),
             40..90 => PathSpecifier::PathSeparatedPrefix(text),
             90..99 => PathSpecifier::Prefix(text),
-            _ => PathSpecifier::ConnectMatcher(Default::default()),
+            _ => PathSpecifier::ConnectMatcher(ConnectMatcher::default()),
         });
         matcher.case_sensitive = (flags == 0).then_some(BoolValue { value: false });
         (matcher, flags != 1)

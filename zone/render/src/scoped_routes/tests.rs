@@ -3,7 +3,8 @@ use prost::Message as _;
 use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
 use torii_proto::envoy::config::route::v3::{
-    Route, RouteAction, RouteConfiguration, ScopedRouteConfiguration, VirtualHost,
+    InternalRedirectPolicy, Route, RouteAction, RouteConfiguration, ScopedRouteConfiguration,
+    VirtualHost,
 };
 
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
@@ -207,7 +208,7 @@ fn listener_keeps_whole_table_if_split_would_change_behavior() {
         },
         |host| {
             host.routes[0].action = Some(Action::Route(RouteAction {
-                internal_redirect_policy: Some(Default::default()),
+                internal_redirect_policy: Some(InternalRedirectPolicy::default()),
                 ..RouteAction::default()
             }));
         },

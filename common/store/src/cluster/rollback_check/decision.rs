@@ -131,7 +131,9 @@ impl Responses {
             (left.leader_id, left.committed).cmp(&(right.leader_id, right.committed))
         };
         Decision::Follow {
-            vote: votes.max_by(compare_votes).unwrap_or(Vote::new(0, 0)),
+            vote: votes
+                .max_by(compare_votes)
+                .unwrap_or_else(|| Vote::new(0, 0)),
             floor: positions().filter_map(|(id, _)| self.floors[&id]).max(),
         }
     }

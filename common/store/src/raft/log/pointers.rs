@@ -20,7 +20,7 @@ impl LogReader {
     /// or has replicated as the leader.
     pub(crate) fn vote_and_last_log_id(&self) -> (Vote, Option<LogId>) {
         let tail = lock(&self.tail);
-        (tail.vote.unwrap_or(Vote::new(0, 0)), tail.last)
+        (tail.vote.unwrap_or_else(|| Vote::new(0, 0)), tail.last)
     }
 }
 
