@@ -11618,6 +11618,35 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/upgrade/finalize:
+    post:
+      tags:
+      - Cluster
+      summary: Raises the cluster version to the newest one that all nodes support.
+      operationId: finalizeUpgrade
+      responses:
+        "200":
+          description: The version is in effect.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/FinalizeUpgradeResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          description: A node is unreachable or has not been upgraded.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/watch:
     get:
       tags:
@@ -13713,6 +13742,7 @@ components:
       - add
       - default
       - skip
+      - unknown
     EditTrace:
       type: object
       description: An evaluated header mutation.
@@ -13836,6 +13866,17 @@ components:
           items:
             type: string
           description: Additional notes, such as omitted resources and headers that Envoy sets itself.
+    FinalizeUpgradeResponse:
+      type: object
+      description: Response body of `POST /torii/upgrade/finalize`.
+      required:
+      - clusterVersion
+      properties:
+        clusterVersion:
+          type: integer
+          format: int32
+          description: The cluster version that is now in effect.
+          minimum: 0
     Forwarded:
       type: object
       description: A request that is forwarded to a backend.
@@ -14377,6 +14418,15 @@ components:
             Number of log entries that the node has yet to apply, or `None` if it is
             unreachable.
           minimum: 0
+        roundTripMs:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: >-
+            Round-trip time from the responding node in milliseconds, if it has been
+            measured.
+          minimum: 0
     MemberList:
       type: object
       description: Response body of `GET /torii/members`.
@@ -14613,6 +14663,15 @@ components:
             type: string
             enum:
             - refused
+      - type: object
+        description: A value from a later version of Torii.
+        required:
+        - kind
+        properties:
+          kind:
+            type: string
+            enum:
+            - unknown
       description: Outcome of a request from an application.
     OutboundQuery:
       type: object
@@ -14998,6 +15057,48 @@ components:
         envoy:
           $ref: "#/components/schemas/EnvoyVersionInfo"
           description: Version of Envoy.
+    RaftTiming:
+      type: object
+      description: The Raft settings of the responding global node, and what it has measured.
+      properties:
+        heartbeatIntervalMs:
+          type: integer
+          format: int64
+          description: The `--heartbeat-interval` in milliseconds.
+          default: 0
+          minimum: 0
+        electionTimeoutMs:
+          type: integer
+          format: int64
+          description: The `--election-timeout` in milliseconds.
+          default: 0
+          minimum: 0
+        roundTripMs:
+          type: object
+          description: Round-trip time in milliseconds to each node that responds, by name.
+          default: {}
+          additionalProperties:
+            type: integer
+            format: int64
+            minimum: 0
+          propertyNames:
+            type: string
+        commitLatencyMs:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: >-
+            Median duration in milliseconds of the latest writes through this node, if
+            there were any.
+          default: null
+          minimum: 0
+        elections:
+          type: integer
+          format: int64
+          description: Number of leaders that this node has seen elected since it started.
+          default: 0
+          minimum: 0
     RemoveMemberResponse:
       type: object
       description: Response body of `DELETE /torii/members/{name}`.
@@ -15069,6 +15170,14 @@ components:
           - boolean
           - "null"
           description: Whether the responding node can reach it. `None` if unknown.
+        version:
+          type: string
+          description: Torii version. Empty if unknown.
+        maxClusterVersion:
+          type: integer
+          format: int32
+          description: The newest cluster version that the node supports. 0 if unknown.
+          minimum: 0
     ReportedProblem:
       type: object
       description: A difference between what is declared and what is in effect, now or soon.
@@ -15146,6 +15255,9 @@ components:
         envoyVersion:
           type: string
           description: Envoy version. Empty if unknown.
+        agentVersion:
+          type: string
+          description: Version of `torii dp run`, or `kuma-dp VERSION`. Empty if unknown.
         reason:
           type: string
           description: >-
@@ -15443,6 +15555,15 @@ components:
             type: string
             enum:
             - connected
+      - type: object
+        description: A value from a later version of Torii.
+        required:
+        - kind
+        properties:
+          kind:
+            type: string
+            enum:
+            - unknown
       description: Outcome of the request.
     ResourceKey:
       type: object
@@ -15767,6 +15888,7 @@ components:
       - route
       - gateway
       - envoy
+      - unknown
     RestoreCommitRequest:
       type: object
       description: Request that commits a restore after all parts have been uploaded.
@@ -16049,6 +16171,16 @@ components:
         version:
           type: string
           description: Torii version.
+        clientVersion:
+          type: string
+          description: Version of the CLI, which adds it to its output. Empty in a response.
+        clusterVersion:
+          type: integer
+          format: int32
+          description: >-
+            The cluster version, which selects the formats that the global nodes write. 0
+            on a zone.
+          minimum: 0
         clusterId:
           type: string
           description: Cluster id. Empty if not yet known.
@@ -16067,6 +16199,11 @@ components:
           items:
             $ref: "#/components/schemas/ReportedNode"
           description: Raft members of the responding control plane's store.
+        raft:
+          oneOf:
+          - $ref: "#/components/schemas/RaftTiming"
+            description: Round-trip times, commit latency and elections. Absent on a zone.
+          - type: "null"
         zones:
           type: array
           items:

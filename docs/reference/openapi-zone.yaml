@@ -13044,6 +13044,7 @@ components:
       - add
       - default
       - skip
+      - unknown
     EditTrace:
       type: object
       description: An evaluated header mutation.
@@ -13824,6 +13825,15 @@ components:
             type: string
             enum:
             - refused
+      - type: object
+        description: A value from a later version of Torii.
+        required:
+        - kind
+        properties:
+          kind:
+            type: string
+            enum:
+            - unknown
       description: Outcome of a request from an application.
     OutboundQuery:
       type: object
@@ -14173,6 +14183,48 @@ components:
         envoy:
           $ref: "#/components/schemas/EnvoyVersionInfo"
           description: Version of Envoy.
+    RaftTiming:
+      type: object
+      description: The Raft settings of the responding global node, and what it has measured.
+      properties:
+        heartbeatIntervalMs:
+          type: integer
+          format: int64
+          description: The `--heartbeat-interval` in milliseconds.
+          default: 0
+          minimum: 0
+        electionTimeoutMs:
+          type: integer
+          format: int64
+          description: The `--election-timeout` in milliseconds.
+          default: 0
+          minimum: 0
+        roundTripMs:
+          type: object
+          description: Round-trip time in milliseconds to each node that responds, by name.
+          default: {}
+          additionalProperties:
+            type: integer
+            format: int64
+            minimum: 0
+          propertyNames:
+            type: string
+        commitLatencyMs:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: >-
+            Median duration in milliseconds of the latest writes through this node, if
+            there were any.
+          default: null
+          minimum: 0
+        elections:
+          type: integer
+          format: int64
+          description: Number of leaders that this node has seen elected since it started.
+          default: 0
+          minimum: 0
     ReportedGateway:
       type: object
       description: The MeshGateway that a builtin gateway serves.
@@ -14234,6 +14286,14 @@ components:
           - boolean
           - "null"
           description: Whether the responding node can reach it. `None` if unknown.
+        version:
+          type: string
+          description: Torii version. Empty if unknown.
+        maxClusterVersion:
+          type: integer
+          format: int32
+          description: The newest cluster version that the node supports. 0 if unknown.
+          minimum: 0
     ReportedProblem:
       type: object
       description: A difference between what is declared and what is in effect, now or soon.
@@ -14311,6 +14371,9 @@ components:
         envoyVersion:
           type: string
           description: Envoy version. Empty if unknown.
+        agentVersion:
+          type: string
+          description: Version of `torii dp run`, or `kuma-dp VERSION`. Empty if unknown.
         reason:
           type: string
           description: >-
@@ -14608,6 +14671,15 @@ components:
             type: string
             enum:
             - connected
+      - type: object
+        description: A value from a later version of Torii.
+        required:
+        - kind
+        properties:
+          kind:
+            type: string
+            enum:
+            - unknown
       description: Outcome of the request.
     ResourceKey:
       type: object
@@ -14932,6 +15004,7 @@ components:
       - route
       - gateway
       - envoy
+      - unknown
     RetainedRevisions:
       type: object
       description: The revisions that remain readable after a compaction.
@@ -15149,6 +15222,16 @@ components:
         version:
           type: string
           description: Torii version.
+        clientVersion:
+          type: string
+          description: Version of the CLI, which adds it to its output. Empty in a response.
+        clusterVersion:
+          type: integer
+          format: int32
+          description: >-
+            The cluster version, which selects the formats that the global nodes write. 0
+            on a zone.
+          minimum: 0
         clusterId:
           type: string
           description: Cluster id. Empty if not yet known.
@@ -15167,6 +15250,11 @@ components:
           items:
             $ref: "#/components/schemas/ReportedNode"
           description: Raft members of the responding control plane's store.
+        raft:
+          oneOf:
+          - $ref: "#/components/schemas/RaftTiming"
+            description: Round-trip times, commit latency and elections. Absent on a zone.
+          - type: "null"
         zones:
           type: array
           items:
