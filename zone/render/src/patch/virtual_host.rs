@@ -50,7 +50,9 @@ impl Operation {
         }
         let changed = match self {
             Self::Add(host) => {
-                hosts.push((**host).clone());
+                let mut host = (**host).clone();
+                retry::inherit_safe_methods(&mut host, hosts);
+                hosts.push(host);
                 true
             }
             Self::Remove => {

@@ -49,6 +49,18 @@ pub(crate) fn retry_safe_methods(host: &mut VirtualHost) {
         .push(condition_header(VIRTUAL_CLUSTER_NAME));
 }
 
+/// Makes a virtual host that a patch adds retry safe methods if one of the `existing` hosts does.
+pub(crate) fn inherit_safe_methods(host: &mut VirtualHost, existing: &[VirtualHost]) {
+    let options = existing
+        .iter()
+        .flat_map(|host| &host.request_headers_to_add);
+    let mut headers = options.filter_map(|option| option.header.as_ref());
+    if headers.any(|header| header.key == RETRY_ON_HEADER) {
+        retry_safe_methods(host);
+        release_virtual_clusters(host);
+    }
+}
+
 /// Replaces the virtual clusters of [`retry_safe_methods`] with a CEL expression if a patch has
 /// changed the list. A request belongs to only one virtual cluster, so the user's would not get
 /// the requests with safe methods, and their names would be read as retry conditions.

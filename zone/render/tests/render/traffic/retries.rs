@@ -74,6 +74,33 @@ conf:
 }
 
 #[test]
+#[ignore = "needs Envoy"]
+fn virtual_host_of_template_retries_safe_methods() {
+    let template = "type: ProxyTemplate
+name: host
+selectors: [{match: {kuma.io/service: gw}}]
+conf:
+  imports: [gateway-proxy]
+  modifications:
+  - virtualHost:
+      operation: add
+      value: |
+        name: added
+        domains: [example.com]
+        routes: [{match: {prefix: /}, route: {cluster: CLUSTER, retryPolicy: {numRetries: 2}}}]";
+    let mut network = Network::new();
+    let app = App::start(network.address(7000));
+    let rendered = render(&zone(&network, &[]), "default", "gw", None);
+    let clusters = resources_as_json(&rendered.resources, TypeUrl::Cluster);
+    let template = template.replace("CLUSTER", clusters.keys().next().unwrap());
+    network.start(&zone(&network, &[&template]), "gw", "gw");
+    for (request, attempts) in [("GET /503", 3), ("POST /503", 1)] {
+        assert_eq!(network.status(GATEWAY, request, &[]), 503, "{request}");
+        assert_eq!(app.count(request), attempts, "{request}");
+    }
+}
+
+#[test]
 fn retries_have_priority_plugin_only_while_mesh_prefers_local_zone() {
     let mut zone = zone(&Network::new(), &[]);
     let id = ProxyId {
