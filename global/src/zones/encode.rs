@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use torii_api::resources::system_change;
 use torii_auth::keys::SigningKey;
-use torii_kds::Checkpoint;
 use torii_kds::scope::{Changes, SyncScope, Variant};
 use torii_kds::sender::{EntrySet, FullSnapshot, PeerChanges};
+use torii_kds::{Checkpoint, SyncEntry};
 use torii_resource::digest::Digest;
 use torii_resource::registry::KINDS;
 use torii_resource::{KindName, Revision};
@@ -98,6 +98,8 @@ struct EncodedState {
     batches: VecDeque<EncodedBatch>,
     /// Kinds with removals since the last snapshot.
     with_removals: BTreeSet<KindName>,
+    /// Entries that were restored outside a batch, and that open streams may therefore lack.
+    restored: BTreeMap<KindName, Vec<Arc<SyncEntry>>>,
 }
 
 #[derive(Debug)]
@@ -119,6 +121,7 @@ impl EncodedState {
             watch: store.watch(view.revision()),
             batches: VecDeque::new(),
             with_removals: BTreeSet::new(),
+            restored: BTreeMap::new(),
         }
     }
 
@@ -138,9 +141,16 @@ impl EncodedState {
     /// Applies the next batch. Drops the batches up to `compacted`, which no stream can receive any
     /// more, so that the store's history limit also bounds this cache.
     fn apply(&mut self, batch: &Batch, compacted: Revision) {
-        let changes = encode_batch(&self.scope, batch);
+        let mut changes = encode_batch(&self.scope, batch);
         let mut results = BTreeMap::new();
-        for (kind, changes) in &changes {
+        for (kind, changes) in &mut changes {
+            // A stream adopts the result of a batch, and sends only what its changes list.
+            for entry in self.restored.remove(kind).unwrap_or_default() {
+                let is_upserted = changes.upserts.iter().any(|other| other.key == entry.key);
+                if !is_upserted && !changes.removals.contains(&entry.key) {
+                    changes.upserts.push(entry);
+                }
+            }
             let entries = self.types.entry(kind.clone()).or_default();
             entries.apply(changes);
             results.insert(kind.clone(), entries.clone());
@@ -166,11 +176,14 @@ impl EncodedState {
     fn restore_shadowed(&mut self, view: &View) {
         for kind in std::mem::take(&mut self.with_removals) {
             let resources = view.list(kind.as_str());
-            let entries = self.types.entry(kind).or_default();
+            let entries = self.types.entry(kind.clone()).or_default();
             for resource in resources {
                 let key = self.scope.key(resource);
                 if key.is_some_and(|key| entries.get(&key).is_none()) {
-                    entries.apply(&self.scope.change(None, Some(resource)));
+                    let change = self.scope.change(None, Some(resource));
+                    entries.apply(&change);
+                    let restored = self.restored.entry(kind.clone()).or_default();
+                    restored.extend(change.upserts);
                 }
             }
         }

@@ -109,6 +109,17 @@ async fn snapshot_includes_resource_whose_wire_key_was_removed_with_another() {
     commit(&store, remove(store.view().get(&old_key).unwrap())).await;
     let ingresses = entries(&encoder, Variant::Torii, "ZoneIngress");
     assert_eq!(ingresses.iter().count(), 1);
+
+    // Open streams saw the removal, so the next batch of the kind must list the entry.
+    let mut other =
+        Resource::new::<ZoneIngress>("", "other", &<ZoneIngress as Kind>::Spec::default());
+    other
+        .labels
+        .extend([(label::ORIGIN, "zone"), (label::ZONE, "west")]);
+    let batch = commit(&store, create(other)).await;
+    let changes = encoder.changes(Variant::Torii, "c", &batch);
+    let upserts = &changes.types[&KindName::new("ZoneIngress")].upserts;
+    assert!(upserts.contains(first(&ingresses)), "{upserts:?}");
     store.shutdown().await;
 }
 
