@@ -221,7 +221,7 @@ impl Components {
         );
         if config.sets_scoped_routes {
             tracing::warn!(
-                "--scoped-routes has no effect, because route configurations are split automatically; remove the setting"
+                "--scoped-routes has no effect, because route configurations are split automatically from 50 hostnames, unless a ProxyTemplate adds HTTP filters; remove the setting"
             );
         }
         let advertised_services = AdvertisedServices::default();

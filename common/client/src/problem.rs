@@ -137,7 +137,7 @@ impl fmt::Display for ProblemDetails {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_unsupported_endpoint() {
             return f.write_str(
-                "this control plane does not support the request: some requests need the global control plane and others a zone; select one with --context",
+                "this control plane does not support the request: some requests need the global control plane and others a zone; select one with --context. It may also run an older version",
             );
         }
         if self.status == 404 && self.title == MESH_NOT_FOUND_TITLE {
