@@ -49,12 +49,16 @@ fn switches() -> Vec<(&'static str, Arg)> {
     let mut switches = Vec::new();
     for server in ["global", "zone", "dp"] {
         for argument in run_command(server).get_arguments() {
-            if argument.get_value_parser().type_id() == value_parser!(bool).type_id() {
+            // This one is still accepted, but has no effect.
+            let is_obsolete = argument.get_long() == Some("scoped-routes");
+            if !is_obsolete
+                && argument.get_value_parser().type_id() == value_parser!(bool).type_id()
+            {
                 switches.push((server, argument.clone()));
             }
         }
     }
-    assert!(switches.len() >= 6, "{switches:?}");
+    assert!(switches.len() >= 5, "{switches:?}");
     switches
 }
 
@@ -190,10 +194,14 @@ fn duration_keys_in_files_share_grammar_of_flags() {
     for server in ["global", "zone"] {
         for flag in duration_flags(&run_command(server)) {
             let key = flag.get_long().unwrap();
-            let expected = resolve(server, Some(&format!("--{key}=36h")), "").unwrap();
+            let expected = resolve(server, Some(&format!("--{key}=36h")), "");
+            // The Raft timeouts cannot be that long. Their error shows the parsed value.
+            if let Err(error) = &expected {
+                assert!(error.contains("129600s"), "{key}: {error}");
+            }
             for text in ["1.5d", "35h60m", "129600"] {
                 let from_file = resolve(server, None, &format!("{key}: {text}"));
-                assert_eq!(from_file.unwrap(), expected, "{key}: {text}");
+                assert_eq!(from_file, expected, "{key}: {text}");
             }
         }
     }

@@ -266,7 +266,9 @@ fn cross_mesh_backend_names_listener_and_zone() {
 fn cross_mesh_backend_finds_gateway_with_wildcard_selector() {
     let any_service = "{type: MeshGateway, mesh: beta, name: xgw, selectors: [{match: {kuma.io/service: '*'}}], \
         conf: {listeners: [{port: 9080, protocol: HTTP, crossMesh: true, hostname: default.mesh}]}}";
-    let explanation = explain_url(&index(&[any_service]), "web", "http://default.mesh:9080");
+    let client = PLAIN.replace("my_backend", "xgw, kuma.io/mesh: beta");
+    let index = index(&[any_service, &client]);
+    let explanation = explain_url(&index, "plain", "http://127.0.0.1:33033");
     let gateway = backends_of(&explanation)[0].gateway.as_ref();
     let found = gateway.map(|gateway| (&*gateway.name, gateway.port));
     assert_eq!(found, Some(("xgw", 9080)), "{explanation:?}");
