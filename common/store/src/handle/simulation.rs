@@ -11,7 +11,7 @@ use crate::disk::codec;
 use crate::error::OpenError;
 use crate::handle::Store;
 use crate::raft::stored::Storable as _;
-use crate::raft::types::{Entry, LogId, Membership, Vote};
+use crate::raft::types::{Entry, LogId, RaftMembership, Vote};
 use crate::sim::simulated::SimHost;
 use crate::state::digest::Digest;
 
@@ -166,7 +166,7 @@ fn position(id: &LogId) -> LogPosition {
     }
 }
 
-fn voters(membership: &Membership) -> Vec<Vec<u64>> {
+fn voters(membership: &RaftMembership) -> Vec<Vec<u64>> {
     let sets = membership.get_joint_config().iter();
     sets.map(|voters| voters.iter().copied().collect())
         .collect()

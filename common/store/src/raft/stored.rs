@@ -13,8 +13,8 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::raft::types::{
-    AppendResult, Entry, LogId, Membership, Payload, Peer, SnapshotMeta, StoredMembership, Types,
-    Vote, log_id,
+    AppendResult, Entry, LogId, Payload, Peer, RaftMembership, SnapshotMeta, StoredMembership,
+    Types, Vote, log_id,
 };
 
 /// An openraft type that has a serialized form.
@@ -99,7 +99,7 @@ impl Storable for LogId {
     }
 }
 
-impl Storable for Membership {
+impl Storable for RaftMembership {
     /// Voter sets and all nodes.
     type Form = (Vec<BTreeSet<u64>>, BTreeMap<u64, Peer>);
 
@@ -117,7 +117,7 @@ impl Storable for Membership {
 }
 
 impl Storable for StoredMembership {
-    type Form = (Stored<Option<LogId>>, Stored<Membership>);
+    type Form = (Stored<Option<LogId>>, Stored<RaftMembership>);
 
     fn to_form(&self) -> Self::Form {
         (Stored(*self.log_id()), Stored(self.membership().clone()))
@@ -151,7 +151,7 @@ impl Storable for SnapshotMeta {
 pub(crate) enum PayloadForm {
     Blank,
     Normal(Payload),
-    Membership(Stored<Membership>),
+    Membership(Stored<RaftMembership>),
 }
 
 impl Storable for Entry {

@@ -4,7 +4,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::cluster::rollback_check::decision::{Decision, Responses};
-use crate::raft::types::{Membership, Peer, log_id};
+use crate::raft::types::{Peer, RaftMembership, log_id};
 
 use super::*;
 
@@ -14,7 +14,10 @@ fn voters(all: &[u64]) -> StoredMembership {
     let nodes: BTreeMap<u64, Peer> = all.iter().map(|id| (*id, Peer::default())).collect();
     let voters: BTreeSet<u64> = all.iter().copied().collect();
     let log_id = log_id(1, 1, all.len() as u64);
-    StoredMembership::new(Some(log_id), Membership::new(vec![voters], nodes).unwrap())
+    StoredMembership::new(
+        Some(log_id),
+        RaftMembership::new(vec![voters], nodes).unwrap(),
+    )
 }
 
 fn position_at(vote: Vote, last: LogId) -> NodePosition {
