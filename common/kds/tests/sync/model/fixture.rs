@@ -151,7 +151,7 @@ impl Model {
         }
         // Cover both ways in which the sender learns the result.
         let shared = match self.loaded(revision) {
-            sender::SenderEvent::Loaded(snapshot) if revision % 3 > 0 => snapshot.types,
+            sender::SenderEvent::Loaded(snapshot) if !revision.is_multiple_of(3) => snapshot.types,
             _ => BTreeMap::new(),
         };
         sender::SenderEvent::Changed(PeerChanges {
