@@ -21,4 +21,5 @@ mod generated {
 
 pub use generated::envoy::*;
 pub use generated::google;
+pub use generated::opentelemetry;
 pub use generated::xds;
