@@ -1,11 +1,16 @@
 //! The [`Kind`] trait, kind descriptors, and their type-erased form, [`KindEntry`].
 
 use std::fmt;
+use std::sync::OnceLock;
 
 use prost::Message;
+use serde_json::Value;
 
-use crate::kinds::opaque;
+use crate::json_kind::{self, JsonKind};
+use crate::meta::Resource;
 use crate::policy::{PolicyEntry, PolicyKind};
+use crate::registry::KINDS;
+use crate::targetref::{TargetRefKind, TargetRefPolicy};
 use crate::violation::Violations;
 
 /// Whether resources of a kind belong to a mesh.
@@ -118,8 +123,7 @@ pub struct Descriptor {
     pub sync: SyncFlags,
     /// REST access.
     pub access: Access,
-    /// Full name of the spec's protobuf message. Empty for opaque kinds, whose spec is stored as
-    /// JSON.
+    /// Full name of the spec's protobuf message. Empty for a [`JsonKind`].
     pub message: &'static str,
     /// Whether a Kuma global control plane adds a hash suffix to names when syncing to a zone
     /// (kds §4.2).
@@ -129,10 +133,23 @@ pub struct Descriptor {
 }
 
 impl Descriptor {
-    /// Returns whether Torii only stores and syncs the kind. An opaque kind has a JSON spec and no
-    /// effect on Torii's proxies.
+    /// Returns whether this is a [`JsonKind`].
     pub const fn is_opaque(&self) -> bool {
         self.message.is_empty()
+    }
+
+    /// Describes a mesh-scoped [`JsonKind`] (targetref §1.1).
+    pub(crate) const fn json(
+        name: &'static str,
+        plural: &'static str,
+        short_names: &'static [&'static str],
+        sync: SyncFlags,
+    ) -> Self {
+        Self {
+            sync,
+            namespaced: true,
+            ..Self::policy(name, plural, short_names, "")
+        }
     }
 
     /// Describes a mesh-scoped kind that is written on the global control plane and synced to every
@@ -256,6 +273,8 @@ impl fmt::Debug for ValidatedSpec {
 
 type ValidateFn = fn(&[u8], &AdmissionContext<'_>) -> Result<ValidatedSpec, prost::DecodeError>;
 
+type DecodePolicyFn = fn(&Resource, &Value) -> TargetRefPolicy;
+
 /// A type-erased kind, for code that handles all kinds uniformly.
 #[derive(Clone, Copy, Debug)]
 pub struct KindEntry {
@@ -275,8 +294,13 @@ enum Validator {
         warnings: fn(&[u8]) -> Result<Violations, prost::DecodeError>,
         normalize: fn(&[u8]) -> Result<Vec<u8>, prost::DecodeError>,
     },
-    /// By structure only. The spec is not modified.
-    Opaque(&'static [opaque::Field]),
+    /// With the kind's [`JsonKind`] implementation. The functions take the result of `schema`.
+    Json {
+        schema: fn() -> Value,
+        validate: fn(&[u8], &Value, &AdmissionContext<'_>) -> ValidatedSpec,
+        warnings: fn(&[u8], &Value) -> Violations,
+        decode_policy: Option<DecodePolicyFn>,
+    },
 }
 
 impl KindEntry {
@@ -300,26 +324,59 @@ impl KindEntry {
         entry
     }
 
-    /// Returns the entry for an opaque kind whose spec may have the given fields.
-    pub(crate) const fn opaque(descriptor: Descriptor, fields: &'static [opaque::Field]) -> Self {
+    /// Returns the entry for JSON kind `K`.
+    pub const fn json<K: JsonKind>() -> Self {
+        Self::with_json_spec::<K>(None)
+    }
+
+    /// Returns the entry for targetRef policy kind `K`.
+    pub const fn target_ref_policy<K: TargetRefKind>() -> Self {
+        Self::with_json_spec::<K>(Some(TargetRefPolicy::decode::<K>))
+    }
+
+    const fn with_json_spec<K: JsonKind>(decode_policy: Option<DecodePolicyFn>) -> Self {
         Self {
-            descriptor,
+            descriptor: K::DESCRIPTOR,
             policy: None,
-            validator: Validator::Opaque(fields),
+            validator: Validator::Json {
+                schema: json_kind::schema::<K>,
+                validate: json_kind::validate::<K>,
+                warnings: json_kind::warnings::<K>,
+                decode_policy,
+            },
         }
     }
 
-    /// Returns whether this is an opaque kind that configures proxies in Kuma, so users may expect
-    /// it to have an effect.
+    /// Returns whether this is a targetRef policy kind.
     pub fn is_opaque_policy(&self) -> bool {
-        matches!(self.validator, Validator::Opaque(fields) if opaque::selects_proxies(fields))
+        matches!(
+            self.validator,
+            Validator::Json {
+                decode_policy: Some(_),
+                ..
+            }
+        )
     }
 
-    /// Returns the top-level fields of an opaque kind's spec, or `None` for any other kind.
-    pub(crate) fn opaque_fields(&self) -> Option<&'static [opaque::Field]> {
+    /// Decodes a resource of this kind, or returns `None` if it is not a targetRef policy kind.
+    pub fn decode_target_ref_policy(&self, resource: &Resource) -> Option<TargetRefPolicy> {
         match self.validator {
+            Validator::Json { decode_policy, .. } => {
+                Some(decode_policy?(resource, self.json_schema()))
+            }
             Validator::Message { .. } => None,
-            Validator::Opaque(fields) => Some(fields),
+        }
+    }
+
+    /// Returns the schema that is derived from the spec of a [`JsonKind`], or `Null` for any other
+    /// kind.
+    pub(crate) fn json_schema(&self) -> &'static Value {
+        static SCHEMAS: [OnceLock<Value>; KINDS.len()] = [const { OnceLock::new() }; KINDS.len()];
+        let mut cells = KINDS.iter().zip(&SCHEMAS);
+        let cell = cells.find(|(kind, _)| kind.descriptor.name == self.descriptor.name);
+        match (self.validator, cell) {
+            (Validator::Json { schema, .. }, Some((_, cell))) => cell.get_or_init(schema),
+            _ => &Value::Null,
         }
     }
 
@@ -334,12 +391,7 @@ impl KindEntry {
     ) -> Result<ValidatedSpec, prost::DecodeError> {
         match self.validator {
             Validator::Message { validate, .. } => validate(spec, context),
-            Validator::Opaque(fields) => Ok(ValidatedSpec {
-                violations: opaque::check(fields, spec),
-                strict_violations: Violations::new(),
-                labels: Vec::new(),
-                spec: spec.to_vec(),
-            }),
+            Validator::Json { validate, .. } => Ok(validate(spec, self.json_schema(), context)),
         }
     }
 
@@ -350,19 +402,19 @@ impl KindEntry {
     pub fn warnings(&self, spec: &[u8]) -> Result<Violations, prost::DecodeError> {
         match self.validator {
             Validator::Message { warnings, .. } => warnings(spec),
-            Validator::Opaque(_) => Ok(Violations::new()),
+            Validator::Json { warnings, .. } => Ok(warnings(spec, self.json_schema())),
         }
     }
 
     /// Returns the canonical encoding of a spec: maps are sorted, and default values and unknown
-    /// fields are omitted. Opaque specs are unchanged.
+    /// fields are omitted. JSON specs are unchanged.
     ///
     /// # Errors
     /// Fails if the bytes do not decode as the kind's message.
     pub fn normalize(&self, spec: &[u8]) -> Result<Vec<u8>, prost::DecodeError> {
         match self.validator {
             Validator::Message { normalize, .. } => normalize(spec),
-            Validator::Opaque(_) => Ok(spec.to_vec()),
+            Validator::Json { .. } => Ok(spec.to_vec()),
         }
     }
 }

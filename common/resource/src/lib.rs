@@ -16,6 +16,7 @@ pub mod gateway_warnings;
 pub mod hostname;
 pub mod http_match;
 pub mod http_path;
+pub mod json_kind;
 pub mod kind;
 pub mod kinds;
 pub mod labels;
@@ -30,6 +31,7 @@ pub mod registry;
 pub mod schema;
 pub mod secret_refs;
 pub mod tags;
+pub mod targetref;
 pub mod tunnel;
 mod validation;
 pub mod violation;
@@ -38,6 +40,7 @@ pub mod zone_scope;
 pub use admission::{Admitted, admit};
 pub use compact_map::{CompactMap, CompactMapIter};
 pub use format::{Document, DocumentFormat, FormatError, ParsedResource};
+pub use json_kind::JsonKind;
 pub use kind::{
     Access, AdmissionContext, ComputedLabels, Descriptor, Kind, KindEntry, Mode, Scope, SyncFlags,
     ValidatedSpec,

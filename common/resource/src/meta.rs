@@ -201,6 +201,10 @@ pub mod label {
     pub const ENV: &str = "kuma.io/env";
     /// `sidecar`, `gateway`, `zoneingress`, `zoneegress`.
     pub const PROXY_TYPE: &str = "kuma.io/proxy-type";
+    /// The role of a targetRef policy that was written on Kubernetes (targetref §1.3).
+    pub const POLICY_ROLE: &str = "kuma.io/policy-role";
+    /// `shadow` on a targetRef policy that must have no effect.
+    pub const EFFECT: &str = "kuma.io/effect";
     /// `enabled` or `disabled`: whether the resource is synced over KDS.
     pub const KDS_SYNC: &str = "kuma.io/kds-sync";
     /// On a Mesh or a Secret: comma-separated zones that receive it. If absent, all zones do.

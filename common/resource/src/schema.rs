@@ -1,4 +1,4 @@
-//! JSON schemas of the resource kinds, generated from their protobuf descriptors. The OpenAPI
+//! JSON schemas of the resource kinds, generated from their protobuf descriptors or Rust types. The OpenAPI
 //! document and the CRDs both use them.
 //!
 //! A schema describes the structure that [`proto_json`](crate::format::proto_json) decodes and
@@ -12,10 +12,10 @@ use serde_json::{Map, Value, json};
 
 use crate::format::proto_json::declared_fields;
 use crate::kind::{KindEntry, Scope};
-use crate::kinds::opaque::{Field, FieldType, TARGET_KINDS};
 
 /// A duration in Go's syntax.
-const DURATION_PATTERN: &str = r"^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$";
+pub(crate) const DURATION_PATTERN: &str =
+    r"^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$";
 /// A quoted integer.
 const INTEGER_PATTERN: &str = "^-?(0|[1-9][0-9]*)$";
 
@@ -24,7 +24,7 @@ const INTEGER_PATTERN: &str = "^-?(0|[1-9][0-9]*)$";
 pub enum SchemaDialect {
     /// JSON Schema 2020-12, as in OpenAPI 3.1. Unknown fields are invalid.
     JsonSchema,
-    /// A Kubernetes structural schema, for a CRD. It declares only types, and preserves unknown
+    /// A Kubernetes structural schema, for a CRD. It preserves unknown
     /// fields. Otherwise the API server would prune misspelled fields and protobuf field names
     /// before the webhook sees them.
     Structural,
@@ -32,8 +32,8 @@ pub enum SchemaDialect {
 
 /// Returns the schema of a kind's spec, which is the `spec` of its Kubernetes object.
 pub fn spec(kind: &KindEntry, dialect: SchemaDialect) -> Value {
-    if let Some(fields) = kind.opaque_fields() {
-        return dialect.opaque_spec(fields);
+    if kind.descriptor.is_opaque() {
+        return dialect.derived(kind.json_schema());
     }
     let message = torii_proto::descriptor::kuma().get_message_by_name(kind.descriptor.message);
     message.map_or_else(|| dialect.any_object(), |message| dialect.message(&message))
@@ -180,44 +180,78 @@ impl SchemaDialect {
         }
     }
 
-    fn opaque_spec(self, fields: &[Field]) -> Value {
-        let properties = fields.iter().map(|field| {
-            let schema = self.opaque_value(field.field_type);
-            let schema = if field.required {
-                schema
-            } else {
-                self.optional(schema)
-            };
-            (field.name.to_owned(), schema)
-        });
-        let required = fields.iter().filter(|field| field.required);
-        let required: Vec<_> = required.map(|field| field.name).collect();
-        self.require(self.object(properties.collect()), &required)
+    /// Converts a schema that was derived from the spec of a JSON kind. Unknown fields stay allowed,
+    /// because they may come from a newer Kuma.
+    fn derived(self, derived: &Value) -> Value {
+        let alternatives = derived["anyOf"].as_array().or(derived["oneOf"].as_array());
+        let alternatives = alternatives.into_iter().flatten();
+        let alternatives: Vec<_> = alternatives.filter(|one| one["type"] != "null").collect();
+        let mut schema = match alternatives[..] {
+            [] => self.derived_type(derived),
+            [only] => self.derived(only),
+            _ => {
+                // An enum with documented variants.
+                let names = alternatives.iter().flat_map(|one| {
+                    let names = one["enum"].as_array().into_iter().flatten();
+                    names.chain(one.get("const"))
+                });
+                let names: Vec<_> = names.collect();
+                match names.len() < alternatives.len() {
+                    true => self.derived_type(&Value::Null),
+                    false => self.derived_type(&json!({"type": "string", "enum": names})),
+                }
+            }
+        };
+        if let Some(text) = derived["description"].as_str() {
+            schema["description"] = text.replace('\n', " ").into();
+        }
+        schema
     }
 
-    fn opaque_value(self, field_type: FieldType) -> Value {
-        let object_with = |name: &str, schema: Value| {
-            let mut object = self.any_object();
-            object["properties"] = json!({ name: schema });
-            self.require(object, &[name])
+    fn derived_type(self, derived: &Value) -> Value {
+        let types = derived["type"].as_array().into_iter().flatten();
+        let types = types.chain([&derived["type"]]).filter_map(Value::as_str);
+        let types: Vec<_> = types.filter(|name| *name != "null").collect();
+        let mut schema = match (&types[..], self) {
+            (["object"], _) => return self.derived_object(derived),
+            (["array"], _) => json!({"type": "array", "items": self.derived(&derived["items"])}),
+            ([name], _) => json!({"type": name}),
+            (["integer", "string"], Self::Structural) => {
+                json!({"x-kubernetes-int-or-string": true})
+            }
+            (_, Self::Structural) => json!({"x-kubernetes-preserve-unknown-fields": true}),
+            ([], Self::JsonSchema) => json!({}),
+            (_, Self::JsonSchema) => json!({"type": types}),
         };
-        match (field_type, self) {
-            (FieldType::String, _) => json!({"type": "string"}),
-            (FieldType::Number, _) => json!({"type": "number"}),
-            (FieldType::Object, _) => self.any_object(),
-            (FieldType::List, Self::JsonSchema) => json!({"type": "array", "items": {}}),
-            (FieldType::List, Self::Structural) => {
-                json!({"type": "array", "items": {"x-kubernetes-preserve-unknown-fields": true}})
-            }
-            (FieldType::Target, Self::JsonSchema) => {
-                object_with("kind", json!({"type": "string", "enum": TARGET_KINDS}))
-            }
-            (FieldType::Target, Self::Structural) => object_with("kind", json!({"type": "string"})),
-            (FieldType::Targets, _) => {
-                let item = object_with("targetRef", self.opaque_value(FieldType::Target));
-                json!({"type": "array", "items": item})
+        for keyword in ["enum", "minimum", "maximum", "pattern"] {
+            if let Some(mut value) = derived.get(keyword).cloned() {
+                if let Some(values) = value.as_array_mut() {
+                    values.retain(|value| !value.is_null());
+                }
+                schema[keyword] = value;
             }
         }
+        schema
+    }
+
+    fn derived_object(self, derived: &Value) -> Value {
+        let values = &derived["additionalProperties"];
+        if values.is_object() {
+            return json!({"type": "object", "additionalProperties": self.derived(values)});
+        }
+        let required = derived["required"].as_array();
+        let mut object = self.any_object();
+        for (name, field) in derived["properties"].as_object().into_iter().flatten() {
+            let is_required = required.is_some_and(|names| names.iter().any(|one| one == name));
+            object["properties"][name] = match is_required {
+                true => self.derived(field),
+                false => self.optional(self.derived(field)),
+            };
+        }
+        if let Some(required) = required {
+            object["required"] = required.clone().into();
+        }
+        object
     }
 
     /// Returns the schema of an object that has only these properties.
@@ -241,18 +275,14 @@ impl SchemaDialect {
         }
     }
 
-    fn require(self, mut object: Value, names: &[&str]) -> Value {
-        if self == Self::JsonSchema && !names.is_empty() {
-            object["required"] = names.into();
-        }
-        object
-    }
-
     /// Allows `null`, which means the same as omitting the field. The Kubernetes API server removes
     /// such fields itself.
     fn optional(self, mut schema: Value) -> Value {
-        if self == Self::Structural {
+        if self == Self::Structural || schema.get("anyOf").or(schema.get("type")).is_none() {
             return schema;
+        }
+        if let Some(Value::Array(values)) = schema.get_mut("enum") {
+            values.push(Value::Null);
         }
         if let Some(Value::Array(alternatives)) = schema.get_mut("anyOf") {
             alternatives.push(json!({"type": "null"}));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
+use torii_resource::targetref::{FieldOrigin, TargetRefPolicy};
 use torii_resource::{Kind, ResourceKey};
 
 /// Identifies a resource. Unlike [`ResourceKey`], it is cloned without allocating.
@@ -48,6 +49,16 @@ impl ResourceRef {
     }
 }
 
+impl From<&TargetRefPolicy> for ResourceRef {
+    fn from(policy: &TargetRefPolicy) -> Self {
+        Self {
+            kind: policy.kind,
+            mesh: policy.key.mesh.as_str().into(),
+            name: policy.key.name.as_str().into(),
+        }
+    }
+}
+
 impl fmt::Display for ResourceRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.key().fmt(f)
@@ -67,6 +78,12 @@ pub struct Source {
     pub resource: ResourceRef,
     /// Path of the field, such as `conf.http.rules[0].matches[1]`.
     pub field: Cow<'static, str>,
+}
+
+impl From<FieldOrigin<'_>> for Source {
+    fn from(origin: FieldOrigin<'_>) -> Self {
+        ResourceRef::from(origin.policy).field(origin.field)
+    }
 }
 
 /// A value and the policy field that set it.

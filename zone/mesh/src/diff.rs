@@ -39,12 +39,15 @@ impl SidecarView {
             missing_secrets,
             vip_cidrs,
             outbound,
+            zone: _,
+            matched,
             policies,
         } = self;
         let rest_unchanged = is_same(proxy, &before.proxy)
             && is_same(mesh, &before.mesh)
             && is_same(vip_cidrs, &before.vip_cidrs)
             && (ca, missing_secrets) == (&before.ca, &before.missing_secrets)
+            && *matched == before.matched
             && policies.ptr_eq(&before.policies);
         match (outbound, &before.outbound) {
             (Some(now), Some(before)) if rest_unchanged => now.changes_since(before),
@@ -61,8 +64,15 @@ impl OutboundView {
             hostnames,
             addresses,
             cross_mesh,
+            matched,
             policies,
         } = self;
+        // A change of the catalog can change what the backends of any route resolve to.
+        let has_routes = matched.iter().any(|policy| policy.is_route());
+        if *matched != before.matched || has_routes && upstreams.catalog != before.upstreams.catalog
+        {
+            return None;
+        }
         if !policies.ptr_eq(&before.policies) || !cross_mesh.keys().eq(before.cross_mesh.keys()) {
             return None;
         }
@@ -93,6 +103,7 @@ impl UpstreamView {
             last_protocols,
             externals,
             remote_services,
+            catalog,
             remote_ingress_count,
             egresses,
             hosts,
@@ -122,6 +133,7 @@ impl UpstreamView {
         diff_keys(local_services, &before.services, services);
         diff_keys(last_protocols, &before.last_protocols, services);
         diff_keys(remote_services, &before.remote_services, services);
+        diff_keys(catalog.ports(), before.catalog.ports(), services);
         diff_external_keys(externals, &before.externals, services);
         Some(())
     }

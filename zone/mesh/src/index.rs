@@ -20,7 +20,6 @@ mod instance;
 mod lookup;
 mod mesh;
 mod mesh_service;
-mod opaque;
 mod port_conflicts;
 mod protocol_cache;
 mod route;
@@ -52,7 +51,6 @@ pub use hostnames::UnresolvedReason;
 use ingress::{IngressRoutes, Ingresses};
 pub use instance::Instance;
 use mesh::MeshIndex;
-use opaque::OpaquePolicies;
 use port_conflicts::GatewaysByAddress;
 pub use port_conflicts::PortConflict;
 use tables::CrossMeshContext;
@@ -121,7 +119,6 @@ pub struct Index {
     context: CrossMeshContext,
     hostnames: MeshHostnames,
     decode_errors: BTreeMap<ResourceKey, String>,
-    opaque_policies: OpaquePolicies,
     gateway_addresses: GatewaysByAddress,
     /// Resources that zone egresses may depend on, which is almost all of them.
     egress_inputs: ResourceSet,
@@ -160,7 +157,6 @@ impl Index {
             },
             hostnames: MeshHostnames::default(),
             decode_errors: BTreeMap::new(),
-            opaque_policies: OpaquePolicies::default(),
             gateway_addresses: GatewaysByAddress::default(),
             egress_inputs: ResourceSet::default(),
             last_known_good: BTreeMap::new(),
@@ -255,7 +251,6 @@ impl Index {
             .map(|resource| (resource.key.clone(), resource))
             .collect();
         let mut stale: BTreeSet<ResourceKey> = self.decode_errors.keys().cloned().collect();
-        self.opaque_policies.collect_keys(&mut stale);
         stale.extend(self.hostnames.keys());
         // Include kinds that no table reads. Otherwise a deleted secret would stay in memory.
         stale.extend(self.egress_inputs.keys().cloned());
@@ -425,18 +420,15 @@ impl Index {
         mesh.is_some_and(MeshIndex::has_mtls)
     }
 
-    /// Returns the resources that failed to decode, sorted by key, followed by the policies whose
-    /// kinds are not implemented.
+    /// Returns the resources that failed to decode, sorted by key.
     pub fn problems(&self) -> impl Iterator<Item = UnusedResource> {
-        let unreadable = self
-            .decode_errors
+        self.decode_errors
             .iter()
             .map(|(key, reason)| UnusedResource {
                 key: key.clone(),
                 reason: reason.clone(),
                 is_decoded: false,
-            });
-        unreadable.chain(self.opaque_policies.problems())
+            })
     }
 
     /// Returns the MeshGateways that are shadowed by others, sorted by mesh and name.

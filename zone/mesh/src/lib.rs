@@ -7,6 +7,7 @@
 //!
 //! Pure: no I/O, clock or randomness.
 
+mod catalog;
 mod diff;
 mod host_addresses;
 mod index;
@@ -15,6 +16,7 @@ mod protocol;
 pub mod select;
 mod view;
 
+pub use catalog::{CatalogPort, ServiceCatalog};
 pub use diff::ViewChanges;
 pub use host_addresses::HostAddresses;
 pub use index::{

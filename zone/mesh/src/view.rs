@@ -12,8 +12,10 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::{AttachmentPoint, Policy, PolicyKind};
 use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::targetref::{BackendRef, Destination, MatchedPolicies, TargetRefPolicy};
 use torii_vip::ActiveVipCidrs;
 
+use crate::catalog::ServiceCatalog;
 use crate::host_addresses::HostAddresses;
 use crate::model::{
     AddressTarget, Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService,
@@ -49,6 +51,8 @@ pub struct GatewayGroupView {
     pub listeners: Vec<ListenerView>,
     /// Policies that select the proxies.
     pub(crate) policies: PolicySet,
+    /// The targetRef policies that select any listener, except routes.
+    pub matched: MatchedPolicies,
     /// All TrafficPermissions of the mesh, if it has mTLS.
     pub(crate) permissions: PolicySet,
     /// PEM certificates of the mesh's CA, or `None` if mTLS is disabled or the CA is missing.
@@ -100,6 +104,8 @@ pub struct UpstreamView {
     pub externals: BTreeMap<Arc<str>, Arc<ExternalServiceView>>,
     /// The referenced services that exist in other zones. Usable only with mTLS.
     pub remote_services: OrdMap<Arc<str>, Arc<RemoteService>>,
+    /// The ports of all MeshServices, MeshExternalServices and MeshMultiZoneServices of the mesh.
+    pub catalog: ServiceCatalog,
     /// Number of distinct ingress addresses of other zones.
     pub remote_ingress_count: u32,
     /// The ZoneEgresses of the zone, sorted.
@@ -113,6 +119,20 @@ pub struct UpstreamView {
 }
 
 impl UpstreamView {
+    /// Returns the destination tags of a backend of `route`.
+    ///
+    /// # Errors
+    /// Returns the reason if the backend refers to a service or port that does not exist.
+    pub fn resolve(&self, backend: &BackendRef, route: &TargetRefPolicy) -> Result<Tags, String> {
+        self.catalog.resolve(backend, &route.identity, &self.zone)
+    }
+
+    /// Returns what the `to` items of policies are compared with for these destination tags.
+    pub fn destination<'a>(&'a self, tags: &'a Tags) -> Destination<'a> {
+        let service = tags.get(SERVICE).map_or("", String::as_str);
+        self.catalog.destination(service, &self.zone)
+    }
+
     /// Returns whether endpoints in other zones get traffic only when the local ones are unhealthy.
     pub fn prefers_local_zone(&self) -> bool {
         self.mesh.prefers_local_zone() && !self.zone.is_empty()
@@ -140,6 +160,8 @@ pub struct ListenerView {
     pub tags: Arc<Tags>,
     /// Attached routes that support the listener's protocol, sorted by name.
     pub routes: Vec<Arc<IndexedRoute>>,
+    /// The MeshHTTPRoutes and MeshTCPRoutes that select the listener, whatever its protocol.
+    pub target_ref_routes: MatchedPolicies,
     /// Policies whose sources match the listener's tags. Shared by listeners with the same tags.
     pub policies: Arc<ListenerPolicies>,
 }
@@ -169,11 +191,23 @@ pub struct SidecarView {
     pub vip_cidrs: Arc<ActiveVipCidrs>,
     /// The dependencies of its outbounds, or `None` if it has none.
     pub outbound: Option<OutboundView>,
+    /// The zone of the proxy, or empty if there are no zones.
+    pub zone: Arc<str>,
+    /// The targetRef policies that select any part of the proxy. For a zone egress, all of the mesh.
+    pub matched: MatchedPolicies,
     /// All policies of the mesh.
     pub(crate) policies: PolicySet,
 }
 
 impl SidecarView {
+    /// Returns the targetRef policies that select the inbound with this port.
+    pub fn matched_for_inbound(&self, port: u32) -> MatchedPolicies {
+        let mut inbounds = self.proxy.attachments(&self.zone);
+        inbounds.retain(|all| all.inbound.is_some_and(|(_, own)| own == port));
+        self.matched
+            .filter(|policy| inbounds.iter().any(|inbound| policy.selects(inbound)))
+    }
+
     /// Returns the policies of kind `K` that may apply to the proxy or its inbounds, sorted by
     /// name.
     ///
@@ -262,6 +296,8 @@ pub struct OutboundView {
     pub addresses: AddressOutbounds,
     /// The referenced cross-mesh gateways, by mesh. May include the proxy's own mesh.
     pub cross_mesh: BTreeMap<Arc<str>, CrossMeshGateways>,
+    /// The targetRef policies that select the proxy and have `to` items or are invalid.
+    pub matched: MatchedPolicies,
     /// All policies of the mesh.
     pub(crate) policies: PolicySet,
 }

@@ -6,14 +6,15 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kind::{Access, Descriptor, KindEntry, Scope, SyncFlags};
-use crate::kinds::opaque::{FieldType, optional, required};
+use crate::json_kind::JsonKind;
+use crate::kind::{Access, Descriptor, Scope, SyncFlags};
 use crate::tags::TagSet;
 
 /// The spec of a KubernetesService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct KubernetesService {
     /// The addresses that Kubernetes allocated, one per IP family.
@@ -31,12 +32,18 @@ pub struct KubernetesService {
 }
 
 /// A TCP port of a Kubernetes Service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KubernetesServicePort {
     /// The port that clients connect to.
     pub port: u16,
     /// The `kuma.io/service` tag of the inbounds behind the port.
     pub service: String,
+}
+
+impl JsonKind for KubernetesService {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = Self::DESCRIPTOR;
 }
 
 impl KubernetesService {
@@ -53,17 +60,6 @@ impl KubernetesService {
         hashed: false,
         namespaced: true,
     };
-
-    pub(crate) const ENTRY: KindEntry = KindEntry::opaque(
-        Self::DESCRIPTOR,
-        &[
-            required("clusterIPs", FieldType::List),
-            optional("externalIPs", FieldType::List),
-            required("ports", FieldType::List),
-            optional("meshes", FieldType::List),
-            optional("otherPods", FieldType::Number),
-        ],
-    );
 
     /// Decodes a stored spec.
     ///

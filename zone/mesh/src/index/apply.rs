@@ -10,7 +10,7 @@ use crate::model::{Egress, IndexedEgress, Ingress, SecretData};
 use super::hostnames::HostnameChanges;
 use super::ingress::{self, IngressRoutes, Ingresses, has_cross_mesh_gateways, tag_sets_differ};
 use super::mesh::MeshIndex;
-use super::{AffectedProxies, Index, opaque};
+use super::{AffectedProxies, Index};
 
 impl Index {
     pub(super) fn apply_change(
@@ -19,10 +19,6 @@ impl Index {
         resource: Option<&Resource>,
         affected: &mut AffectedProxies,
     ) {
-        if opaque::is_policy(key) {
-            affected.problems_changed |= self.opaque_policies.put(key, resource);
-            return;
-        }
         if self.hostnames.apply(key, resource) {
             return;
         }
@@ -32,9 +28,15 @@ impl Index {
             return self.record_decode_result(key, result, affected);
         }
         let result = if kind == kinds::ZoneEgress::DESCRIPTOR.name {
-            Some(self.put_egress(key, resource, affected))
+            Some(
+                self.put_egress(key, resource, affected)
+                    .map_err(|error| error.to_string()),
+            )
         } else if kind == kinds::ZoneIngress::DESCRIPTOR.name {
-            Some(self.put_ingress(key, resource, affected))
+            Some(
+                self.put_ingress(key, resource, affected)
+                    .map_err(|error| error.to_string()),
+            )
         } else {
             self.apply_to_mesh(key, resource, affected)
         };
@@ -82,14 +84,14 @@ impl Index {
         key: &ResourceKey,
         resource: Option<&Resource>,
         affected: &mut AffectedProxies,
-    ) -> Option<Result<(), prost::DecodeError>> {
+    ) -> Option<Result<(), String>> {
         let is_mesh = key.kind.as_str() == kinds::Mesh::DESCRIPTOR.name;
         let name = if is_mesh { &key.name } else { &key.mesh };
         if name.is_empty() || resource.is_none() && !self.meshes.contains_key(name) {
             return Some(Ok(()));
         }
         let mesh = self.meshes.entry(name.clone()).or_insert_with(|| {
-            let mut mesh = MeshIndex::new(name);
+            let mut mesh = MeshIndex::new(name, &self.context.zone);
             mesh.invalidate_addresses(self.context.kubernetes_services.services());
             mesh
         });

@@ -8,6 +8,7 @@ use imbl::OrdMap;
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::tags::{ZONE, match_rank};
+use torii_resource::targetref::{MatchedPolicies, ResourceIdentity};
 
 use crate::index::available_services::requested_subsets;
 use crate::index::mesh::MeshIndex;
@@ -66,6 +67,7 @@ impl MeshIndex {
             sidecar: SidecarView {
                 proxy: Arc::new(SidecarProxy {
                     id: ProxyId::egresses_in(mesh),
+                    identity: ResourceIdentity::default(),
                     spec: Dataplane::default(),
                 }),
                 ca: context.cas.get(mesh).cloned(),
@@ -78,8 +80,11 @@ impl MeshIndex {
                     cross_mesh: BTreeMap::new(),
                     // Client policies were already applied by the client's own proxy.
                     policies: PolicySet::default(),
+                    matched: MatchedPolicies::default(),
                 }),
                 mesh: settings,
+                zone: context.zone.clone(),
+                matched: tables.target_refs.effective().clone(),
                 policies: tables.policies.clone(),
             },
         })

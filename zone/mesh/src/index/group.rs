@@ -1,4 +1,4 @@
-//! Gateway groups. A group is the set of gateway proxies in a mesh that have the same tags and IP
+//! Gateway groups. A group is the set of gateway proxies in a mesh that have the same tags, namespace and IP
 //! version, and are either all on loopback or all not. They select the same MeshGateway and serve
 //! the same routes, so these are resolved once per group.
 
@@ -8,10 +8,13 @@ use std::sync::{Arc, OnceLock};
 
 use torii_proto::torii::status::v1::{ServedGateway, ServedListener};
 use torii_resource::kinds::TrafficPermission;
+use torii_resource::meta::label;
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::tags::Tags;
+use torii_resource::targetref::{
+    Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity, TargetRefPolicy,
+};
 
-use crate::index::route::Routes;
 use crate::index::tables::{CrossMeshContext, ReferencedNames, Tables};
 use crate::model::{
     ChangedPolicy, Gateway, GatewayProxy, IndexedRoute, ListenerPolicies, LocalAddresses,
@@ -24,6 +27,7 @@ use crate::view::{GatewayGroupView, GatewayView, ListenerView};
 struct BoundListener {
     tags: Arc<Tags>,
     routes: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
+    target_ref_routes: MatchedPolicies,
 }
 
 /// Gateway proxies that share a configuration, with their MeshGateway, routes and policies.
@@ -31,6 +35,8 @@ struct BoundListener {
 pub(super) struct GatewayGroup {
     name: Arc<str>,
     tags: Arc<Tags>,
+    /// Has only the namespace of the members.
+    identity: ResourceIdentity,
     ipv6: bool,
     loopback: bool,
     members: BTreeMap<Arc<str>, Arc<GatewayProxy>>,
@@ -42,6 +48,8 @@ pub(super) struct GatewayGroup {
     policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
     /// Number of route attachments that reference each service.
     services: BTreeMap<Arc<str>, usize>,
+    /// The services of the targetRef routes, each of which counts once in `services`.
+    target_ref_services: BTreeSet<Arc<str>>,
     /// Built lazily and cached until the group changes.
     cached_view: OnceLock<Arc<GatewayGroupView>>,
 }
@@ -52,6 +60,15 @@ impl GatewayGroup {
         Self {
             name: Self::name_for(proxy),
             tags: Arc::new(proxy.tags.clone()),
+            identity: ResourceIdentity {
+                name: String::new(),
+                labels: proxy
+                    .namespace
+                    .iter()
+                    .map(|name| (label::NAMESPACE, name))
+                    .collect(),
+            },
+            target_ref_services: BTreeSet::new(),
             ipv6: proxy.is_ipv6(),
             loopback: proxy.is_loopback(),
             members: BTreeMap::new(),
@@ -75,17 +92,15 @@ impl GatewayGroup {
             // Tags cannot contain a newline.
             name.push('\n');
         }
+        name.extend(proxy.namespace.as_deref());
         Arc::from(name)
     }
 
     /// Binds the group to `gateway` and recomputes its routes and policies.
-    pub(super) fn bind(
-        &mut self,
-        gateway: Option<Arc<Gateway>>,
-        routes: &Routes,
-        policies: &PolicySet,
-    ) {
+    pub(super) fn bind(&mut self, gateway: Option<Arc<Gateway>>, tables: &Tables) {
+        let (routes, policies) = (&tables.routes, &tables.policies);
         self.invalidate_view();
+        self.target_ref_services.clear();
         self.services.clear();
         self.policies.clear();
         self.listeners = gateway
@@ -110,6 +125,7 @@ impl GatewayGroup {
                 BoundListener {
                     tags,
                     routes: attached,
+                    target_ref_routes: MatchedPolicies::default(),
                 }
             })
             .collect();
@@ -122,6 +138,69 @@ impl GatewayGroup {
             }
         }
         self.gateway = gateway;
+        self.match_target_refs(tables);
+    }
+
+    /// Returns the listeners with these merged tags as targetRef policies select them.
+    fn attachment<'a>(&'a self, tags: &'a Tags, tables: &'a Tables) -> Attachment<'a> {
+        let name = self.gateway.as_ref().map(|gateway| &*gateway.display_name);
+        Attachment {
+            proxy: ProxyAttributes {
+                identity: &self.identity,
+                zone: &tables.zone,
+                role: ProxyRole::BuiltinGateway(name.unwrap_or_default()),
+            },
+            tags,
+            inbound: None,
+        }
+    }
+
+    /// Recomputes the targetRef policies and routes of the listeners.
+    pub(super) fn match_target_refs(&mut self, tables: &Tables) -> RouteChange {
+        let mut change = RouteChange::default();
+        let matched = self.listener_tags().map(|tags| {
+            tables
+                .target_refs
+                .matching(&[self.attachment(tags, tables)])
+        });
+        let matched: Vec<_> = matched.collect();
+        for (listener, matched) in self.listeners.iter_mut().zip(matched) {
+            let routes = matched.filter(TargetRefPolicy::is_route);
+            let others = matched.filter(|policy| !policy.is_route());
+            if routes != listener.target_ref_routes {
+                listener.target_ref_routes = routes;
+                change.affected = true;
+            }
+            if let Some(policies) = self.policies.get_mut(&listener.tags)
+                && policies.matched != others
+            {
+                Arc::make_mut(policies).matched = others;
+                change.affected = true;
+            }
+        }
+        let listeners = self.listeners.iter();
+        let routes = listeners.flat_map(|listener| listener.target_ref_routes.iter());
+        let now = tables.backend_services(routes);
+        for service in now.symmetric_difference(&self.target_ref_services) {
+            let count = self.services.entry(service.clone()).or_default();
+            *count = if now.contains(service) {
+                *count + 1
+            } else {
+                *count - 1
+            };
+            if *count == 0 {
+                self.services.remove(service);
+            }
+            change.services.insert(service.clone());
+        }
+        self.target_ref_services = now;
+        change
+    }
+
+    /// Returns whether a MeshHTTPRoute or MeshTCPRoute selects a listener.
+    pub(super) fn has_target_ref_routes(&self) -> bool {
+        let mut listeners = self.listeners.iter();
+        listeners.any(|listener| !listener.target_ref_routes.is_empty())
     }
 
     pub(super) fn tags(&self) -> &Arc<Tags> {
@@ -374,12 +453,22 @@ impl GatewayGroup {
                     spec: spec.clone(),
                     tags: bound.tags.clone(),
                     routes: bound.routes.values().cloned().collect(),
+                    target_ref_routes: bound.target_ref_routes.clone(),
                     policies: self.policies.get(&bound.tags).cloned().unwrap_or_default(),
                 })
                 .collect(),
             policies: tables
                 .policies
                 .selecting(AttachmentPoint::Gateway, &self.tags),
+            matched: tables.target_refs.effective().filter(|policy| {
+                let mut listeners = self.listener_tags();
+                !policy.is_route()
+                    && listeners.any(|tags| {
+                        tables
+                            .target_refs
+                            .selects(policy, &self.attachment(tags, tables))
+                    })
+            }),
             permissions: match mesh.mtls() {
                 Some(_) => tables.policies.only::<TrafficPermission>(),
                 None => PolicySet::default(),

@@ -9,6 +9,7 @@ mod members;
 mod outbounds;
 mod policies;
 mod shadowed;
+mod target_refs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -30,6 +31,7 @@ use crate::view::{GatewayView, SidecarView};
 use dependents::ServiceDependents;
 use members::invalidate_groups;
 pub(super) use outbounds::CrossMeshLookup;
+use target_refs::TargetRefState;
 
 type DecodeResult = Result<(), prost::DecodeError>;
 
@@ -50,6 +52,8 @@ pub(super) struct MeshIndex {
     groups_by_service: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     /// Sidecars by the services that they may send to.
     dependents: ServiceDependents,
+    /// The targetRef policies of each sidecar.
+    target_refs: TargetRefState,
     /// The addresses, other than VIPs, that sidecars route.
     addresses: AddressTable,
     /// Incremented whenever a cross-mesh gateway changes.
@@ -63,9 +67,10 @@ pub(super) struct MeshIndex {
 }
 
 impl MeshIndex {
-    pub(super) fn new(mesh: &str) -> Self {
+    pub(super) fn new(mesh: &str, zone: &Arc<str>) -> Self {
         Self {
-            tables: Tables::new(mesh),
+            tables: Tables::new(mesh, zone),
+            target_refs: TargetRefState::default(),
             proxies: BTreeMap::new(),
             groups: BTreeMap::new(),
             disconnected: BTreeSet::new(),
@@ -124,6 +129,8 @@ impl MeshIndex {
             missing_secrets: context.missing_secrets,
             vip_cidrs: context.vip_cidrs.clone(),
             mesh,
+            zone: context.zone.clone(),
+            matched: self.target_refs.of_sidecar(name),
             policies: self.tables.policies.clone(),
         })
     }
@@ -265,6 +272,7 @@ impl MeshIndex {
         context: &CrossMeshContext,
         affected: &mut AffectedProxies,
     ) {
+        self.refresh_target_refs(affected);
         self.tables.services.update_snapshot();
         let services = self.addresses.refresh(&self.tables, context);
         self.hostnames_changed(&services, affected);
@@ -285,6 +293,7 @@ impl MeshIndex {
         add_keys::<kinds::ExternalService>(mesh, tables.externals.names(), keys);
         add_keys::<kinds::Secret>(mesh, tables.secrets.keys(), keys);
         keys.extend(tables.mesh_services.keys().cloned());
+        keys.extend(tables.target_refs.keys().cloned());
         keys.extend(tables.policies.iter().map(|policy| policy.key().clone()));
         if tables.settings.is_some() {
             keys.insert(ResourceKey::of::<kinds::Mesh>("", mesh));

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_resource::tags::Tags;
+use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::targetref::{PolicyTable, TargetRefPolicy};
 use torii_vip::ActiveVipCidrs;
 
+use crate::catalog::ServiceCatalog;
 use crate::host_addresses::HostAddresses;
 use crate::index::addresses::KubernetesServices;
 use crate::index::dataplane::Dataplanes;
@@ -27,6 +29,8 @@ use crate::view::{MissingSecretPolicy, UpstreamView};
 pub(super) struct Tables {
     /// Name of the mesh.
     pub(super) mesh: Arc<str>,
+    /// Name of the zone.
+    pub(super) zone: Arc<str>,
     pub(super) settings: Option<Arc<MeshSettings>>,
     pub(super) dataplanes: Dataplanes,
     pub(super) gateways: Gateways,
@@ -35,13 +39,18 @@ pub(super) struct Tables {
     pub(super) last_protocols: LastKnownProtocols,
     pub(super) externals: ExternalServices,
     pub(super) mesh_services: MeshServices,
+    pub(super) catalog: ServiceCatalog,
     pub(super) policies: PolicySet,
+    pub(super) target_refs: PolicyTable,
     pub(super) secrets: BTreeMap<Arc<str>, Arc<SecretData>>,
 }
 
 impl Tables {
-    pub(super) fn new(mesh: &str) -> Self {
+    pub(super) fn new(mesh: &str, zone: &Arc<str>) -> Self {
         Self {
+            zone: zone.clone(),
+            catalog: ServiceCatalog::default(),
+            target_refs: PolicyTable::default(),
             mesh: Arc::from(mesh),
             settings: None,
             dataplanes: Dataplanes::default(),
@@ -81,6 +90,20 @@ impl Tables {
             || !self.externals.is_empty()
     }
 
+    /// Returns the services that the backends of `routes` resolve to.
+    pub(super) fn backend_services<'a>(
+        &self,
+        routes: impl Iterator<Item = &'a Arc<TargetRefPolicy>>,
+    ) -> BTreeSet<Arc<str>> {
+        let services = routes.flat_map(|route| {
+            route.backends.iter().filter_map(|backend| {
+                let tags = self.catalog.resolve(backend, &route.identity, &self.zone);
+                Some(Arc::from(tags.ok()?.get(SERVICE)?.as_str()))
+            })
+        });
+        services.collect()
+    }
+
     /// Builds the upstream view of the referenced services for a proxy with these tag sets.
     pub(super) fn upstreams<'a>(
         &self,
@@ -113,6 +136,7 @@ impl Tables {
                     Some((name.clone(), remote_service.clone()))
                 })
                 .collect(),
+            catalog: self.catalog.clone(),
             remote_ingress_count: context.ingress_routes.address_count,
             egresses: context.egresses.clone(),
             hosts: context.hosts.clone(),
@@ -160,6 +184,7 @@ impl Tables {
             && self.externals.is_empty()
             && self.mesh_services.is_empty()
             && self.policies.is_empty()
+            && self.target_refs.is_empty()
             && self.secrets.is_empty()
     }
 }

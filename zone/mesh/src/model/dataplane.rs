@@ -14,9 +14,11 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{
     Gateway, Inbound as InboundSpec, Outbound, TransparentProxying,
 };
-use torii_resource::Resource;
 use torii_resource::kinds::{self, PodInboundRole};
+use torii_resource::meta::label;
 use torii_resource::tags::{self, Tags};
+use torii_resource::targetref::{Attachment, ResourceIdentity};
+use torii_resource::{CompactMap, Resource};
 
 use crate::model::address::{AddressClaim, pod_claims};
 use crate::model::{Endpoint, LocalAddresses, ProxyId, parse_ip};
@@ -31,6 +33,8 @@ pub struct GatewayProxy {
     pub address: String,
     /// `networking.gateway.tags`.
     pub tags: Tags,
+    /// The Kubernetes namespace of the pod, if any.
+    pub namespace: Option<String>,
     /// Port of Envoy's admin interface on 127.0.0.1, or 0 if it is disabled.
     pub admin_port: u32,
 }
@@ -82,6 +86,8 @@ fn admin_port(networking: &Networking) -> u32 {
 pub struct SidecarProxy {
     /// Key of the Dataplane.
     pub id: ProxyId,
+    /// Display name and labels of the Dataplane.
+    pub identity: ResourceIdentity,
     /// Spec of the Dataplane.
     pub spec: DataplaneSpec,
 }
@@ -95,6 +101,13 @@ impl SidecarProxy {
             inbounds.chain(networking.gateway.iter().map(|gateway| &gateway.tags))
         });
         sets.collect()
+    }
+
+    /// Returns the parts that targetRef policies select, for a proxy in `zone`.
+    pub fn attachments<'a>(&'a self, zone: &'a str) -> Vec<Attachment<'a>> {
+        let networking = self.spec.networking.as_ref();
+        let all = networking.map(|all| Attachment::of_sidecar(&self.identity, zone, all));
+        all.unwrap_or_default()
     }
 
     /// Returns the outbounds in document order.
@@ -183,6 +196,7 @@ pub(crate) struct IndexedInbound {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PackedSidecar {
     spec: Bytes,
+    labels: CompactMap,
     /// Whether the proxy has outbounds or uses VIPs.
     pub(crate) is_client: bool,
     /// Whether the application reaches services through VIPs.
@@ -192,7 +206,12 @@ pub(crate) struct PackedSidecar {
 impl PackedSidecar {
     /// Decodes the proxy and gives it the id `id`.
     pub(crate) fn unpack(&self, id: ProxyId) -> SidecarProxy {
+        let name = self.labels.get(label::DISPLAY_NAME).unwrap_or(&id.name);
         SidecarProxy {
+            identity: ResourceIdentity {
+                name: name.to_owned(),
+                labels: self.labels.clone(),
+            },
             id,
             // The spec was decoded successfully before it was packed.
             spec: DataplaneSpec::decode(self.spec.clone()).unwrap_or_default(),
@@ -236,12 +255,14 @@ impl IndexedDataplane {
                     id,
                     address: networking.address.clone(),
                     tags: builtin.tags.clone(),
+                    namespace: resource.label(label::NAMESPACE).map(str::to_owned),
                     admin_port: admin_port(&networking),
                 })
             });
         let uses_vips = uses_vips(&networking);
         let sidecar = gateway.is_none().then(|| PackedSidecar {
             spec: resource.spec.clone(),
+            labels: resource.labels.clone(),
             is_client: uses_vips || !networking.outbound.is_empty(),
             uses_vips,
         });

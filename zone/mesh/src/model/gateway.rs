@@ -13,6 +13,8 @@ use torii_resource::{Resource, ResourceKey, Stamp};
 pub struct Gateway {
     /// Key of the MeshGateway.
     pub key: ResourceKey,
+    /// The name by which policies refer to it.
+    pub display_name: String,
     /// Creation revision and time.
     pub created: Stamp,
     /// The hostname and alias of cross-mesh listeners that have no hostname.
@@ -38,6 +40,7 @@ impl Gateway {
         let listeners = spec.conf.unwrap_or_default().listeners;
         Ok(Self {
             key: resource.key.clone(),
+            display_name: resource.display_name().to_owned(),
             created: resource.created,
             generated_names: torii_vip::generated_gateway_names(resource),
             selectors: spec

@@ -11,6 +11,7 @@ use torii_resource::policy::{
     AnyPolicy, AttachmentPoint, Candidate, ConnectionPolicy, Policy, PolicyKind, applies_to,
 };
 use torii_resource::tags::{TagRank, Tags};
+use torii_resource::targetref::MatchedPolicies;
 
 type ByName = BTreeMap<Arc<str>, Arc<dyn AnyPolicy>>;
 
@@ -145,6 +146,8 @@ impl PolicySet {
 /// The policies whose sources match the merged tags of a listener (policies §3.2).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListenerPolicies {
+    /// The targetRef policies that select the listener, except routes.
+    pub matched: MatchedPolicies,
     /// Sorted by name. Contains no empty lists.
     by_kind: BTreeMap<&'static str, Vec<RankedPolicy>>,
 }

@@ -4,6 +4,7 @@
 //! proxy templates apply to the gateway as a whole.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Sourced};
 use torii_mesh::{GatewayGroupView, ListenerPolicies, Protocol};
@@ -13,6 +14,7 @@ use torii_resource::kinds::{
 };
 use torii_resource::policy::{self, ConnectionPolicy, PASS_THROUGH, Policy};
 use torii_resource::tags::{ANY, PROTOCOL, SERVICE, Tags};
+use torii_resource::targetref::TargetRefPolicy;
 
 use crate::policy::timeout::Timeouts;
 use crate::policy::{fault_injection, rate_limit, retry};
@@ -25,9 +27,11 @@ pub(crate) struct PolicyTarget<'a> {
 }
 
 /// Applies a listener's policies to an HTTP route. `backends` does not include mirrors. A policy
-/// that Envoy would reject is reported for the route table `table` and omitted.
+/// that Envoy would reject is reported for the route table `table` and omitted. `routes` are the
+/// MeshHTTPRoutes that the rule was merged from, if any.
 pub(crate) fn route(
     policies: &ListenerPolicies,
+    _routes: &[Arc<TargetRefPolicy>],
     backends: &[PolicyTarget<'_>],
     zone_failover: bool,
     table: &str,

@@ -179,6 +179,7 @@ fn traffic_policy(
     let zone_failover = context.upstreams.prefers_local_zone();
     policies::route(
         &context.listener.policies,
+        &[],
         &targets,
         zone_failover,
         context.table,

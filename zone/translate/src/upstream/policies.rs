@@ -6,6 +6,7 @@ use torii_mesh::{ListenerPolicies, OutboundView, Protocol};
 use torii_resource::kinds::Timeout;
 use torii_resource::policy::{self, ConnectionPolicy, Policy};
 use torii_resource::tags::Tags;
+use torii_resource::targetref::MatchedPolicies;
 
 use crate::policy::timeout::Timeouts;
 use crate::upstream::name;
@@ -51,6 +52,14 @@ pub enum PolicySource<'a> {
 }
 
 impl<'a> PolicySource<'a> {
+    /// Returns the targetRef policies that select the source.
+    pub fn matched(&self) -> &'a MatchedPolicies {
+        match self {
+            Self::Listener(policies) => &policies.matched,
+            Self::Outbound { policies, .. } => &policies.client.matched,
+        }
+    }
+
     /// Returns the policy of kind `K` that applies to connections to a destination.
     pub fn select<K: ConnectionPolicy>(&self, destination: &Tags) -> Option<&'a Policy<K>> {
         match self {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_resource::{Resource, ResourceKey, kinds};
+use torii_resource::{Resource, ResourceKey, kinds, registry};
 
 use crate::index::hostnames::HostnameChanges;
 use crate::index::mesh::members::{invalidate_group, invalidate_groups, set_service_user};
@@ -25,9 +25,14 @@ impl MeshIndex {
         resource: Option<&Resource>,
         last_known_good: Option<&Resource>,
         affected: &mut AffectedProxies,
-    ) -> Option<DecodeResult> {
+    ) -> Option<Result<(), String>> {
+        if let Some(kind) = registry::by_name(key.kind.as_str())
+            && kind.is_opaque_policy()
+        {
+            return Some(self.put_target_ref_policy(kind, key, resource));
+        }
         let name = key.name.as_str();
-        Some(match key.kind.as_str() {
+        let result = match key.kind.as_str() {
             kind if is_kind::<kinds::Dataplane>(kind) => {
                 let (new, result) = split_result(resource.map(IndexedDataplane::decode));
                 self.put_dataplane(name, new, affected);
@@ -78,8 +83,9 @@ impl MeshIndex {
                 self.tables.mesh_services.put(key, resource);
                 Ok(())
             }
-            kind => return self.apply_policy(kind, name, resource, affected),
-        })
+            kind => self.apply_policy(kind, name, resource, affected)?,
+        };
+        Some(result.map_err(|error| error.to_string()))
     }
 
     fn put_dataplane(
@@ -120,6 +126,7 @@ impl MeshIndex {
         let id = self.id(&name);
         let previous = before.as_ref().and_then(|before| before.sidecar.as_ref());
         if previous != sidecar.as_ref() {
+            self.target_refs.changed_sidecars.insert(name.clone());
             for (version, present) in [(previous, false), (sidecar.as_ref(), true)] {
                 if let Some(client) = version.filter(|version| version.is_client) {
                     let client = client.unpack(id.clone());
@@ -182,7 +189,7 @@ impl MeshIndex {
             if selected.as_ref() != group.gateway() {
                 self.unlink(&name, &group);
                 let was_cross_mesh = group.is_cross_mesh();
-                group.bind(selected, &self.tables.routes, &self.tables.policies);
+                group.bind(selected, &self.tables);
                 self.link(&name, &group);
                 self.cross_mesh_version += u64::from(was_cross_mesh || group.is_cross_mesh());
                 invalidate_group(&mut group, affected);

@@ -42,7 +42,7 @@ impl MeshIndex {
         if !self.groups.contains_key(&group_name) {
             let mut group = GatewayGroup::new(&proxy);
             let gateway = self.tables.gateways.select(&proxy.tags).cloned();
-            group.bind(gateway, &self.tables.routes, &self.tables.policies);
+            group.bind(gateway, &self.tables);
             self.link(&group_name, &group);
             self.groups.insert(group_name.clone(), group);
         }

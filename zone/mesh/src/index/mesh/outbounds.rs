@@ -52,6 +52,10 @@ impl MeshIndex {
             hostnames: hostnames.clone(),
             addresses,
             upstreams,
+            matched: self
+                .target_refs
+                .of_sidecar(&proxy.id.name)
+                .filter(|policy| !policy.to.is_empty() || policy.invalid.is_some()),
             policies: self.tables.policies.clone(),
         })
     }
@@ -108,13 +112,14 @@ impl MeshIndex {
         })
     }
 
-    /// Returns the services that TrafficRoutes route to, possibly with duplicates.
+    /// Returns the services that the routes of sidecars route to, possibly with duplicates.
     fn routed_services(&self) -> impl Iterator<Item = Arc<str>> {
         let destinations = self.route_destinations();
         let services = destinations.filter_map(|destination| destination.get(SERVICE));
         services
             .filter(|service| *service != ANY)
             .map(|service| Arc::from(service.as_str()))
+            .chain(self.target_refs.routed_services.iter().cloned())
     }
 
     /// Returns the services of this mesh's cross-mesh gateways.
@@ -176,7 +181,7 @@ impl MeshIndex {
         affected.sidecars.extend(self.clients().map(|(id, _)| id));
     }
 
-    /// Invalidates the clients that may send to `service`. If a TrafficRoute routes to it, that can
+    /// Invalidates the clients that may send to `service`. If a route refers to it, that can
     /// be any client.
     pub(super) fn invalidate_service_clients(&self, service: &str, affected: &mut AffectedProxies) {
         if self.routed_services().any(|routed| *routed == *service) {

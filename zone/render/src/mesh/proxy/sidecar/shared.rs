@@ -13,6 +13,7 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_resource::kinds::TrafficLog;
+use torii_resource::targetref::{MatchedPolicies, ResourceIdentity};
 use torii_vip::ActiveVipCidrs;
 
 use super::outbounds::IncrementalOutbounds;
@@ -28,7 +29,7 @@ pub(super) type Shared<T> = Arc<Mutex<T>>;
 /// Finds the state that a sidecar can share with others.
 #[derive(Debug, Default)]
 pub(crate) struct SharedSidecarState {
-    outbounds: Registry<(InputKey, AgentPaths), IncrementalOutbounds>,
+    outbounds: Registry<(InputKey, AgentPaths, MatchedPolicies), IncrementalOutbounds>,
     dns_tables: Registry<(InputKey, DnsMode), DnsTable>,
 }
 
@@ -66,7 +67,14 @@ impl SharedSidecarState {
             ..DataplaneFeatures::default()
         };
         let paths = [features.log_pipe.clone(), features.system_ca.clone()];
-        let key = (input_key(&view.proxy, &features), paths);
+        // Policies for inbounds or for single replicas must not affect what is shared.
+        let client = view.outbound.as_ref().map(|client| client.matched.clone());
+        view.matched = client.unwrap_or_default();
+        let key = (
+            input_key(&view.proxy, &features),
+            paths,
+            view.matched.clone(),
+        );
         let render = || IncrementalOutbounds::new(view.clone(), features, interner.clone());
         let shared = self.outbounds.get_or_insert(key, render);
         lock(&shared).refresh(view);
@@ -133,6 +141,7 @@ fn unnamed(proxy: &SidecarProxy, networking: Networking) -> SidecarProxy {
             mesh: proxy.id.mesh.clone(),
             name: String::new(),
         },
+        identity: ResourceIdentity::default(),
         spec: Dataplane {
             networking: Some(networking),
             ..Dataplane::default()

@@ -1,0 +1,133 @@
+//! Kinds whose spec is JSON rather than protobuf: Kuma's targetRef policies and service kinds.
+//!
+//! A spec is stored as received, with Kuma's defaults filled in, so that Kuma zones also get the
+//! fields that Torii does not know. The kind's Rust type gives its schema.
+
+mod fields;
+mod walk;
+
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::kind::{AdmissionContext, Descriptor, ValidatedSpec};
+use crate::violation::Violations;
+
+pub use fields::{GoDuration, IntOrString};
+pub(crate) use walk::unknown_fields;
+
+/// A resource kind with a JSON spec. Field paths in its violations start with `spec`.
+pub trait JsonKind: 'static {
+    /// The spec. It must accept unknown fields. A scalar default other than zero, `false` or `""`
+    /// in its schema is stored with the resource.
+    type Spec: DeserializeOwned + JsonSchema + Send + Sync + 'static;
+
+    /// Static properties of the kind.
+    const DESCRIPTOR: Descriptor;
+
+    /// Validates the spec with Kuma's rules.
+    fn validate(_spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        Violations::new()
+    }
+
+    /// Rejects specs that Kuma accepts but that Envoy rejects or that fail later.
+    fn validate_strict(_spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        Violations::new()
+    }
+
+    /// Returns warnings about an accepted spec, such as deprecations.
+    fn warnings(_spec: &Self::Spec) -> Violations {
+        Violations::new()
+    }
+
+    /// Decodes a stored spec. `null` means the same as omitting a field.
+    ///
+    /// # Errors
+    /// Returns the path of the first field that does not have the right type.
+    fn decode(spec: &[u8]) -> Result<Self::Spec, Violations> {
+        from_value(&parse(spec)?)
+    }
+}
+
+/// Parses a spec, and removes the fields that are `null`.
+pub(crate) fn parse(spec: &[u8]) -> Result<Value, Violations> {
+    let mut fields = Value::Object(serde_json::from_slice(spec).map_err(|error| {
+        let mut violations = Violations::new();
+        violations.add("spec", format!("must be an object: {error}"));
+        violations
+    })?);
+    walk::remove_nulls(&mut fields);
+    Ok(fields)
+}
+
+pub(crate) fn from_value<T: DeserializeOwned>(spec: &Value) -> Result<T, Violations> {
+    serde_path_to_error::deserialize(spec).map_err(|error| {
+        let field = match error.path().to_string().as_str() {
+            "." => "spec".to_owned(),
+            path => format!("spec.{path}"),
+        };
+        let mut violations = Violations::new();
+        violations.add(field, error.into_inner().to_string());
+        violations
+    })
+}
+
+/// Returns the JSON Schema of the spec, without references.
+pub(crate) fn schema<K: JsonKind>() -> Value {
+    let settings = schemars::generate::SchemaSettings::draft2020_12();
+    let settings = settings.with(|settings| settings.inline_subschemas = true);
+    let schema = settings.into_generator().into_root_schema_for::<K::Spec>();
+    schema.to_value()
+}
+
+/// Fills in the defaults of `schema` and validates the result.
+pub(crate) fn validate<K: JsonKind>(
+    spec: &[u8],
+    schema: &Value,
+    context: &AdmissionContext<'_>,
+) -> ValidatedSpec {
+    let mut validated = ValidatedSpec {
+        violations: Violations::new(),
+        strict_violations: Violations::new(),
+        labels: Vec::new(),
+        spec: spec.to_vec(),
+    };
+    let decoded = parse(spec).and_then(|mut fields| {
+        // A misspelled field would silently have no effect. Other unknown fields may come from a
+        // newer Kuma, so they only cause warnings.
+        for (field, similar) in unknown_fields(schema, &fields) {
+            if let Some(similar) = similar {
+                let reason = format!("unknown field, did you mean {similar:?}?");
+                validated.strict_violations.add(field, reason);
+            }
+        }
+        walk::set_defaults(schema, &mut fields);
+        validated.spec = fields.to_string().into_bytes();
+        from_value::<K::Spec>(&fields)
+    });
+    match decoded {
+        Ok(spec) => {
+            validated.violations = K::validate(&spec, context);
+            (validated.strict_violations).extend(K::validate_strict(&spec, context));
+        }
+        Err(violations) => validated.violations = violations,
+    }
+    validated
+}
+
+/// Returns the kind's own warnings, and one for each unknown field.
+pub(crate) fn warnings<K: JsonKind>(spec: &[u8], schema: &Value) -> Violations {
+    let Ok(fields) = parse(spec) else {
+        return Violations::new();
+    };
+    let decoded = from_value::<K::Spec>(&fields);
+    let mut warnings = decoded.map(|spec| K::warnings(&spec)).unwrap_or_default();
+    for (field, _) in unknown_fields(schema, &fields) {
+        warnings.add(field, UNKNOWN_FIELD);
+    }
+    warnings
+}
+
+/// The warning for a field that this version does not know.
+pub const UNKNOWN_FIELD: &str =
+    "unknown field: it is stored and sent to Kuma zones, but has no effect in Torii zones";

@@ -1,0 +1,32 @@
+//! MeshIdentity: how Kuma issues workload certificates without `Mesh.mtls`. Torii stores and syncs it
+//! for Kuma zones, but does not implement it.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::json_kind::JsonKind;
+use crate::kind::{Descriptor, SyncFlags};
+
+/// The MeshIdentity kind.
+#[derive(Debug)]
+pub struct MeshIdentity;
+
+impl JsonKind for MeshIdentity {
+    type Spec = MeshIdentitySpec;
+
+    const DESCRIPTOR: Descriptor =
+        Descriptor::json("MeshIdentity", "meshidentities", &["mid"], SyncFlags::BOTH);
+}
+
+/// The spec of a MeshIdentity.
+#[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
+pub struct MeshIdentitySpec {
+    /// The Dataplanes that get the identity.
+    pub selector: Option<Map<String, Value>>,
+    /// The templates of the SPIFFE ID.
+    #[serde(rename = "spiffeID")]
+    pub spiffe_id: Option<Map<String, Value>>,
+    /// The issuer of the certificates.
+    pub provider: Option<Map<String, Value>>,
+}

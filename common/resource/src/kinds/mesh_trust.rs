@@ -1,0 +1,32 @@
+//! MeshTrust: the CA certificates of a trust domain. Torii stores and syncs it for Kuma zones, but
+//! does not implement it.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::json_kind::JsonKind;
+use crate::kind::{Descriptor, SyncFlags};
+
+/// The MeshTrust kind.
+#[derive(Debug)]
+pub struct MeshTrust;
+
+impl JsonKind for MeshTrust {
+    type Spec = MeshTrustSpec;
+
+    const DESCRIPTOR: Descriptor =
+        Descriptor::json("MeshTrust", "meshtrusts", &["mtrust"], SyncFlags::BOTH);
+}
+
+/// The spec of a MeshTrust.
+#[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MeshTrustSpec {
+    /// The SPIFFE trust domain.
+    pub trust_domain: String,
+    /// The trusted CA certificates.
+    pub ca_bundles: Vec<Map<String, Value>>,
+    /// The MeshIdentity that this was generated from.
+    pub origin: Option<Map<String, Value>>,
+}

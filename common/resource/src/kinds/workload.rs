@@ -1,0 +1,22 @@
+//! Workload: a group of Dataplanes that a Kuma zone reports. Torii stores and syncs it.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::json_kind::JsonKind;
+use crate::kind::{Descriptor, SyncFlags};
+
+/// The Workload kind.
+#[derive(Debug)]
+pub struct Workload;
+
+impl JsonKind for Workload {
+    type Spec = WorkloadSpec;
+
+    const DESCRIPTOR: Descriptor =
+        Descriptor::json("Workload", "workloads", &["wl"], SyncFlags::ZONE_TO_GLOBAL);
+}
+
+/// The spec of a Workload, which has no fields.
+#[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
+pub struct WorkloadSpec {}

@@ -1,0 +1,38 @@
+//! Kuma's targetRef policies: which proxies a policy selects, the order of policies, and how their
+//! configurations merge (targetref §2).
+//!
+//! A [`PolicyTable`] holds the policies of a mesh. [`PolicyTable::matching`] gives the
+//! [`MatchedPolicies`] of a proxy or listener, which merge into the configuration for one
+//! [`Destination`], one inbound or the whole proxy.
+
+mod destination;
+mod matched;
+mod merge;
+mod policy;
+mod select;
+mod table;
+mod target;
+#[cfg(test)]
+mod tests;
+pub(crate) mod validate;
+
+use serde::de::DeserializeOwned;
+
+use crate::json_kind::JsonKind;
+
+pub use destination::{Destination, ResourceIdentity};
+pub use matched::MatchedPolicies;
+pub use merge::{FieldOrigin, Layer, Merged, merge_json};
+pub use policy::{PolicyItem, PolicyOrigin, PolicyRole, TargetRefPolicy};
+pub use select::{Attachment, ProxyAttributes, ProxyRole};
+pub use table::PolicyTable;
+pub use target::{
+    BackendRef, InboundMatch, RuleItem, SniMatch, SniMatchType, SpiffeIdMatch, SpiffeIdMatchType,
+    TargetItem, TargetKind, TargetProxyType, TargetRef,
+};
+
+/// A policy kind that selects proxies with a `targetRef`.
+pub trait TargetRefKind: JsonKind {
+    /// The `default` of an item in `to`, `from` or `rules`, or of the whole policy.
+    type Conf: DeserializeOwned;
+}

@@ -1,0 +1,186 @@
+//! The policies that select a proxy, an inbound or a listener, and the configuration that results
+//! (targetref §2.5).
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Destination, Layer, Merged, TargetKind, TargetRefKind, TargetRefPolicy};
+
+type Policies = Vec<Arc<TargetRefPolicy>>;
+
+/// TargetRef policies by kind, each list ordered so that later policies override earlier ones.
+///
+/// Cheap to clone. Two values are equal if they hold the same `Arc`s. Their order is arbitrary, and
+/// only makes them usable as keys.
+#[derive(Clone, Debug, Default)]
+pub struct MatchedPolicies {
+    /// Contains no empty lists.
+    by_kind: Arc<BTreeMap<&'static str, Policies>>,
+}
+
+impl MatchedPolicies {
+    /// Returns the policies of kind `K`, including invalid ones.
+    pub fn of_kind<K: TargetRefKind>(&self) -> &[Arc<TargetRefPolicy>] {
+        self.named(K::DESCRIPTOR.name)
+    }
+
+    /// Returns the policies of the kind with this name.
+    pub fn named(&self, kind: &str) -> &[Arc<TargetRefPolicy>] {
+        self.by_kind.get(kind).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the policies of all kinds.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<TargetRefPolicy>> + Clone {
+        self.by_kind.values().flatten()
+    }
+
+    /// Returns whether there are no policies.
+    pub fn is_empty(&self) -> bool {
+        self.by_kind.is_empty()
+    }
+
+    /// Returns the policies that satisfy `keep`.
+    #[must_use]
+    pub fn filter(&self, keep: impl Fn(&TargetRefPolicy) -> bool) -> Self {
+        let by_kind = self.by_kind.iter().filter_map(|(kind, policies)| {
+            let kept = policies.iter().filter(|policy| keep(policy));
+            let kept: Policies = kept.cloned().collect();
+            (!kept.is_empty()).then_some((*kind, kept))
+        });
+        Self {
+            by_kind: Arc::new(by_kind.collect()),
+        }
+    }
+
+    pub(super) fn insert(&mut self, policy: Arc<TargetRefPolicy>) {
+        let by_kind = Arc::make_mut(&mut self.by_kind);
+        let policies = by_kind.entry(policy.kind).or_default();
+        let position = policies.partition_point(|other| other.cmp_precedence(&policy).is_lt());
+        policies.insert(position, policy);
+    }
+
+    pub(super) fn remove(&mut self, policy: &Arc<TargetRefPolicy>) {
+        let by_kind = Arc::make_mut(&mut self.by_kind);
+        if let Some(policies) = by_kind.get_mut(policy.kind) {
+            policies.retain(|other| !Arc::ptr_eq(other, policy));
+            if policies.is_empty() {
+                by_kind.remove(policy.kind);
+            }
+        }
+    }
+
+    /// Merges the `to` items of kind `K` for a destination. See [`Self::to_layers`].
+    pub fn to<K: TargetRefKind>(
+        &self,
+        destination: Destination<'_>,
+        routes: &[Arc<TargetRefPolicy>],
+    ) -> Option<Merged<'_, K::Conf>> {
+        Merged::new(self.to_layers(K::DESCRIPTOR.name, destination, routes))
+    }
+
+    /// Merges the inbound items of kind `K` that apply to all clients. See
+    /// [`Self::inbound_layers`].
+    pub fn inbound<K: TargetRefKind>(&self) -> Option<Merged<'_, K::Conf>> {
+        let layers = self.inbound_layers(K::DESCRIPTOR.name).into_iter();
+        let unconditional = layers.filter(|layer| layer.item.matches.is_empty());
+        Merged::new(unconditional.collect())
+    }
+
+    /// Merges the policies of a kind `K` that has a single `default`.
+    pub fn proxy<K: TargetRefKind>(&self) -> Option<Merged<'_, K::Conf>> {
+        let policies = self.of_kind::<K>().iter();
+        let layers = policies.flat_map(|policy| Layer::all(policy, policy.default.as_slice()));
+        Merged::new(layers.collect())
+    }
+
+    /// Returns the entries of `rules` and of `from`, weakest first. Kuma treats `from` like this
+    /// for the kinds that allow only Mesh there.
+    pub fn inbound_layers(&self, kind: &str) -> Vec<Layer<'_>> {
+        let policies = self.named(kind).iter();
+        let layers = policies.flat_map(|policy| match policy.rules.is_empty() {
+            true => Layer::all(policy, &policy.from),
+            false => Layer::all(policy, &policy.rules),
+        });
+        layers.collect()
+    }
+
+    /// Returns the `to` items that apply to a destination, weakest first. `routes` are the
+    /// MeshHTTPRoutes of the rule that matched the request, if any.
+    ///
+    /// For a service tag the order is that of the policies. For a stored service a more specific
+    /// item also overrides a less specific one. Items for a route override all others.
+    pub fn to_layers(
+        &self,
+        kind: &str,
+        destination: Destination<'_>,
+        routes: &[Arc<TargetRefPolicy>],
+    ) -> Vec<Layer<'_>> {
+        let (mut layers, mut for_route) = (Vec::new(), Vec::new());
+        for policy in self.named(kind) {
+            let is_route = |kind| kind == TargetKind::MeshHTTPRoute;
+            let items = Layer::all(policy, &policy.to);
+            let selected = items
+                .clone()
+                .filter(|layer| destination.is_selected(&layer.item.target_ref, &policy.identity));
+            if is_route(policy.target.kind) {
+                let mut names = routes.iter().map(|route| &route.identity.name);
+                if names.any(|name| *name == policy.target.name) {
+                    for_route.extend(selected);
+                }
+                continue;
+            }
+            let mut route_items = items.filter(|layer| is_route(layer.item.target_ref.kind));
+            // Kuma leaves a policy with route items out when it compares service tags.
+            let is_resource = matches!(destination, Destination::Resource { .. });
+            if is_resource || route_items.clone().next().is_none() {
+                layers.extend(selected);
+            }
+            if let Destination::Tagged { zone, .. } | Destination::Resource { zone, .. } =
+                destination
+            {
+                for_route.extend(route_items.by_ref().filter(|layer| {
+                    let target = &layer.item.target_ref;
+                    let mut routes = routes.iter().map(|route| &route.identity);
+                    routes.any(|route| route.is_referenced(target, &policy.identity, zone))
+                }));
+            }
+        }
+        if matches!(destination, Destination::Resource { .. }) {
+            layers.sort_by_key(|layer| {
+                let (policy, target) = (layer.policy, &layer.item.target_ref);
+                let item = (target.kind, !target.section_name.is_empty());
+                (policy.specificity(), item, Reverse(&policy.identity.name))
+            });
+        }
+        layers.extend(for_route);
+        layers
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = *const TargetRefPolicy> {
+        self.iter().map(Arc::as_ptr)
+    }
+}
+
+impl Ord for MatchedPolicies {
+    fn cmp(&self, other: &Self) -> Ordering {
+        match Arc::ptr_eq(&self.by_kind, &other.by_kind) {
+            true => Ordering::Equal,
+            false => self.addresses().cmp(other.addresses()),
+        }
+    }
+}
+
+impl PartialOrd for MatchedPolicies {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for MatchedPolicies {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for MatchedPolicies {}

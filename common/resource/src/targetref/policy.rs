@@ -1,0 +1,233 @@
+//! A stored targetRef policy of any kind, decoded once.
+
+use std::any::Any;
+use std::cmp::{Ordering, Reverse};
+use std::fmt;
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{BackendRef, InboundMatch, ResourceIdentity, TargetKind, TargetRef, TargetRefKind};
+use crate::json_kind;
+use crate::meta::{Resource, ResourceKey, label};
+use crate::violation::Violations;
+
+/// Where a policy was written. A zone's own policy overrides a global one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PolicyOrigin {
+    /// At the global control plane, or in another zone.
+    Global,
+    /// The policy has no origin label.
+    Unknown,
+    /// In this zone.
+    Zone,
+}
+
+/// The `kuma.io/policy-role` label, from weakest to strongest (targetref §1.3).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PolicyRole {
+    /// Applies to the whole mesh. The role of every policy outside Kubernetes.
+    System,
+    /// Written by the owner of a service, for its clients in all zones.
+    Producer,
+    /// Applies to the outbound traffic of its namespace.
+    Consumer,
+    /// Applies to the proxies of its namespace.
+    WorkloadOwner,
+}
+
+impl PolicyRole {
+    /// Parses the label's value. An unknown role is confined to its namespace.
+    pub fn from_label(value: Option<&str>) -> Self {
+        match value {
+            None | Some("" | "system") => Self::System,
+            Some("producer") => Self::Producer,
+            Some("consumer") => Self::Consumer,
+            Some(_) => Self::WorkloadOwner,
+        }
+    }
+}
+
+/// An entry of `to`, `from` or `rules`, or the single `default` of a policy.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyItem {
+    /// The path of the entry, such as `spec.to[0]`. `spec` for a single `default`.
+    #[serde(skip)]
+    pub field: String,
+    /// The position in its list, which is also that in the typed spec.
+    #[serde(skip)]
+    pub index: usize,
+    /// The target in `to` and `from`. Mesh elsewhere.
+    #[serde(default)]
+    pub target_ref: TargetRef,
+    /// The conditions in `rules`, any of which may match. Empty if the entry always applies.
+    #[serde(default)]
+    pub matches: Vec<InboundMatch>,
+    /// The configuration, without `null` fields. `Null` for a route.
+    #[serde(default)]
+    pub default: Value,
+}
+
+/// A targetRef policy.
+pub struct TargetRefPolicy {
+    /// Kind, mesh and stored name.
+    pub key: ResourceKey,
+    /// Name of the kind.
+    pub kind: &'static str,
+    /// Display name and labels.
+    pub identity: ResourceIdentity,
+    /// Where the policy was written.
+    pub origin: PolicyOrigin,
+    /// Which namespaces and zones it applies to.
+    pub role: PolicyRole,
+    /// The top-level reference. Mesh if it is missing or cannot be decoded.
+    pub target: TargetRef,
+    /// The entries of `to`.
+    pub to: Vec<PolicyItem>,
+    /// The entries of `from`.
+    pub from: Vec<PolicyItem>,
+    /// The entries of `rules`.
+    pub rules: Vec<PolicyItem>,
+    /// The configuration of a kind that has one for the whole proxy.
+    pub default: Option<PolicyItem>,
+    /// The backends and mirrors of a route, with duplicates.
+    pub backends: Vec<BackendRef>,
+    /// Why the spec cannot be decoded. The policy then has no entries.
+    pub invalid: Option<Violations>,
+    /// The paths of the fields that this version does not know.
+    pub unknown_fields: Vec<String>,
+    encoded: Bytes,
+    spec: Option<Box<dyn Any + Send + Sync>>,
+}
+
+impl TargetRefPolicy {
+    /// Decodes a resource of kind `K`, whose spec has this schema.
+    pub(crate) fn decode<K: TargetRefKind>(resource: &Resource, schema: &Value) -> Self {
+        let fields = json_kind::parse(&resource.spec);
+        let typed = fields.as_ref().map_err(Clone::clone);
+        let typed = typed.and_then(json_kind::from_value::<K::Spec>);
+        let fields = fields.unwrap_or_default();
+        let valid = if typed.is_ok() { &fields } else { &Value::Null };
+        let unknown_fields = json_kind::unknown_fields(schema, &fields);
+        // Kuma ignores the parts that the kind does not have.
+        let part = |name: &str| schema["properties"].get(name).and(valid.get(name));
+        Self {
+            key: resource.key.clone(),
+            kind: K::DESCRIPTOR.name,
+            identity: ResourceIdentity::of(resource),
+            origin: match resource.label(label::ORIGIN) {
+                Some("global") => PolicyOrigin::Global,
+                Some("zone") => PolicyOrigin::Zone,
+                _ => PolicyOrigin::Unknown,
+            },
+            role: PolicyRole::from_label(resource.label(label::POLICY_ROLE)),
+            target: TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default(),
+            to: items("to", part("to")),
+            from: items("from", part("from")),
+            rules: items("rules", part("rules")),
+            default: part("default").map(|default| PolicyItem {
+                field: "spec".to_owned(),
+                index: 0,
+                target_ref: TargetRef::default(),
+                matches: Vec::new(),
+                default: default.clone(),
+            }),
+            backends: backends(valid),
+            invalid: typed.as_ref().err().cloned(),
+            unknown_fields: unknown_fields.into_iter().map(|(path, _)| path).collect(),
+            encoded: resource.spec.clone(),
+            spec: typed.ok().map(|spec| Box::new(spec) as _),
+        }
+    }
+
+    /// Returns the typed spec, or `None` if the policy is invalid or of another kind.
+    pub fn spec<K: TargetRefKind>(&self) -> Option<&K::Spec> {
+        self.spec.as_ref()?.downcast_ref()
+    }
+
+    /// Returns whether the policy is a MeshHTTPRoute or a MeshTCPRoute.
+    pub fn is_route(&self) -> bool {
+        matches!(self.kind, "MeshHTTPRoute" | "MeshTCPRoute")
+    }
+
+    /// Returns whether the policy is marked to have no effect (`kuma.io/effect: shadow`).
+    pub fn is_shadow(&self) -> bool {
+        self.identity.labels.get(label::EFFECT) == Some("shadow")
+    }
+
+    /// Compares how specifically two policies select proxies (targetref §2.4, without listener tags
+    /// and names).
+    pub(super) fn specificity(&self) -> impl Ord + use<> {
+        (self.target_rank(), self.origin, self.role)
+    }
+
+    /// Orders policies so that later ones override earlier ones (targetref §2.4).
+    pub fn cmp_precedence(&self, other: &Self) -> Ordering {
+        fn key(policy: &TargetRefPolicy) -> impl Ord + '_ {
+            let is_gateway = policy.target.kind == TargetKind::MeshGateway;
+            (
+                (policy.target_rank(), policy.origin),
+                is_gateway.then_some(policy.target.tags.len()),
+                policy.role,
+                Reverse((&policy.identity.name, &policy.key.name)),
+            )
+        }
+        key(self).cmp(&key(other))
+    }
+
+    fn target_rank(&self) -> (TargetKind, bool, bool) {
+        let target = &self.target;
+        let is_dataplane = target.kind == TargetKind::Dataplane;
+        (
+            target.kind,
+            is_dataplane && !target.name.is_empty(),
+            is_dataplane && !target.section_name.is_empty(),
+        )
+    }
+}
+
+impl PartialEq for TargetRefPolicy {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.key, &self.identity, &self.encoded) == (&other.key, &other.identity, &other.encoded)
+    }
+}
+
+impl Eq for TargetRefPolicy {}
+
+impl fmt::Debug for TargetRefPolicy {
+    /// Omits the spec, because a MeshProxyPatch may contain a private key.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TargetRefPolicy").field(&self.key).finish()
+    }
+}
+
+fn elements(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn items(part: &str, list: Option<&Value>) -> Vec<PolicyItem> {
+    let all = list.into_iter().flat_map(elements).enumerate();
+    let decoded = all.filter_map(|(index, item)| {
+        Some(PolicyItem {
+            field: format!("spec.{part}[{index}]"),
+            index,
+            ..PolicyItem::deserialize(item).ok()?
+        })
+    });
+    decoded.collect()
+}
+
+fn backends(spec: &Value) -> Vec<BackendRef> {
+    let rules = elements(&spec["to"]).iter();
+    let rules = rules.flat_map(|item| elements(&item["rules"]));
+    let references = rules.flat_map(|rule| {
+        let filters = elements(&rule["default"]["filters"]).iter();
+        let mirrors = filters.filter_map(|filter| filter["requestMirror"].get("backendRef"));
+        let backends = elements(&rule["default"]["backendRefs"]).iter();
+        backends.chain(mirrors)
+    });
+    let decoded = references.filter_map(|backend| BackendRef::deserialize(backend).ok());
+    decoded.collect()
+}

@@ -1,0 +1,129 @@
+//! Decides whether the top-level reference of a policy selects an inbound or a listener
+//! (targetref §2.3).
+
+use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+
+use super::{
+    PolicyOrigin, PolicyRole, ResourceIdentity, TargetKind, TargetProxyType, TargetRefPolicy,
+};
+use crate::tags::{SERVICE, Tags, match_rank};
+
+/// What a proxy is, as far as policies are concerned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProxyRole<'a> {
+    /// A proxy next to an application.
+    Sidecar,
+    /// A sidecar of another gateway product.
+    DelegatedGateway,
+    /// A builtin gateway, with the display name of its MeshGateway.
+    BuiltinGateway(&'a str),
+}
+
+/// The properties of a proxy that policies select.
+#[derive(Clone, Copy, Debug)]
+pub struct ProxyAttributes<'a> {
+    /// The Dataplane. Only the namespace of a builtin gateway matters.
+    pub identity: &'a ResourceIdentity,
+    /// The zone of the proxy.
+    pub zone: &'a str,
+    /// What the proxy is.
+    pub role: ProxyRole<'a>,
+}
+
+/// The part of a proxy that a policy selects: an inbound, a listener of a builtin gateway, or a
+/// whole delegated gateway.
+#[derive(Clone, Copy, Debug)]
+pub struct Attachment<'a> {
+    /// The proxy.
+    pub proxy: ProxyAttributes<'a>,
+    /// The tags of the inbound or delegated gateway, or the merged tags of the listener.
+    pub tags: &'a Tags,
+    /// The name and port of an inbound.
+    pub inbound: Option<(&'a str, u32)>,
+}
+
+impl<'a> Attachment<'a> {
+    /// Returns the inbounds of a Dataplane that is not a builtin gateway, in document order,
+    /// followed by its delegated gateway.
+    pub fn of_sidecar(
+        identity: &'a ResourceIdentity,
+        zone: &'a str,
+        networking: &'a Networking,
+    ) -> Vec<Self> {
+        let role = match networking.gateway {
+            Some(_) => ProxyRole::DelegatedGateway,
+            None => ProxyRole::Sidecar,
+        };
+        let proxy = ProxyAttributes {
+            identity,
+            zone,
+            role,
+        };
+        let inbounds = networking.inbound.iter().map(|inbound| Self {
+            proxy,
+            tags: &inbound.tags,
+            inbound: Some((&inbound.name, inbound.port)),
+        });
+        let gateway = networking.gateway.iter().map(|gateway| Self {
+            proxy,
+            tags: &gateway.tags,
+            inbound: None,
+        });
+        inbounds.chain(gateway).collect()
+    }
+}
+
+impl TargetRefPolicy {
+    /// Returns whether the policy's zone and namespace allow it to apply to the proxy.
+    pub fn reaches(&self, proxy: &ProxyAttributes<'_>) -> bool {
+        let in_zone = self.origin != PolicyOrigin::Zone
+            || self.identity.zone().is_none_or(|zone| zone == proxy.zone);
+        match self.role {
+            PolicyRole::Producer => true,
+            PolicyRole::System => in_zone,
+            PolicyRole::Consumer | PolicyRole::WorkloadOwner => {
+                let namespace = self.identity.namespace();
+                in_zone && namespace.is_some() && namespace == proxy.identity.namespace()
+            }
+        }
+    }
+
+    /// Returns whether the policy selects `attachment`. A policy that targets a MeshHTTPRoute
+    /// selects nothing by itself; see [`PolicyTable::selects`](super::PolicyTable::selects).
+    pub fn selects(&self, attachment: &Attachment<'_>) -> bool {
+        let (target, proxy, tags) = (&self.target, &attachment.proxy, attachment.tags);
+        let has_tags = || match_rank(&target.tags, tags).is_some();
+        let is_selected = match (target.kind, proxy.role) {
+            (TargetKind::Mesh | TargetKind::MeshSubset, ProxyRole::Sidecar) => {
+                target.allows(TargetProxyType::Sidecar) && has_tags()
+            }
+            (TargetKind::Mesh | TargetKind::MeshSubset, _) => {
+                target.allows(TargetProxyType::Gateway) && has_tags()
+            }
+            (TargetKind::MeshService | TargetKind::MeshServiceSubset, _) => {
+                tags.get(SERVICE) == Some(&target.name) && has_tags()
+            }
+            (TargetKind::MeshGateway, ProxyRole::BuiltinGateway(name)) => {
+                target.name == name && has_tags()
+            }
+            (TargetKind::Dataplane, ProxyRole::Sidecar | ProxyRole::DelegatedGateway) => {
+                self.selects_dataplane(attachment)
+            }
+            _ => false,
+        };
+        is_selected && self.reaches(proxy)
+    }
+
+    fn selects_dataplane(&self, attachment: &Attachment<'_>) -> bool {
+        let (target, proxy) = (&self.target, &attachment.proxy);
+        let section = &*target.section_name;
+        let is_any =
+            target.name.is_empty() && target.namespace.is_empty() && target.labels.is_empty();
+        let is_section = |(name, port): (&str, u32)| match name {
+            "" => section.parse() == Ok(port),
+            name => section == name,
+        };
+        (is_any || (proxy.identity).is_referenced(target, &self.identity, proxy.zone))
+            && (section.is_empty() || attachment.inbound.is_none_or(is_section))
+    }
+}

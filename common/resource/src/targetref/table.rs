@@ -1,0 +1,85 @@
+//! The targetRef policies of one mesh.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Attachment, MatchedPolicies, TargetKind, TargetRefPolicy};
+use crate::meta::ResourceKey;
+
+/// The targetRef policies of one mesh, of all kinds.
+#[derive(Debug, Default)]
+pub struct PolicyTable {
+    by_key: BTreeMap<ResourceKey, Arc<TargetRefPolicy>>,
+    /// All except shadow policies.
+    effective: MatchedPolicies,
+    /// The effective MeshHTTPRoutes by display name and stored name.
+    http_routes: BTreeMap<(String, String), Arc<TargetRefPolicy>>,
+}
+
+impl PolicyTable {
+    /// Adds, replaces or removes a policy. Returns its old and new versions, or nothing if they are
+    /// equal.
+    pub fn put(
+        &mut self,
+        key: &ResourceKey,
+        new: Option<TargetRefPolicy>,
+    ) -> Vec<Arc<TargetRefPolicy>> {
+        if self.by_key.get(key).map(|old| &**old) == new.as_ref() {
+            return Vec::new();
+        }
+        let names = |policy: &TargetRefPolicy| (policy.identity.name.clone(), key.name.clone());
+        let is_http_route = key.kind.as_str() == "MeshHTTPRoute";
+        let (old, new) = (self.by_key.remove(key), new.map(Arc::new));
+        if let Some(old) = &old {
+            self.effective.remove(old);
+            if is_http_route {
+                self.http_routes.remove(&names(old));
+            }
+        }
+        if let Some(new) = &new {
+            self.by_key.insert(key.clone(), new.clone());
+        }
+        if let Some(new) = new.as_ref().filter(|new| !new.is_shadow()) {
+            self.effective.insert(new.clone());
+            if is_http_route {
+                self.http_routes.insert(names(new), new.clone());
+            }
+        }
+        old.into_iter().chain(new).collect()
+    }
+
+    /// Returns the keys of all policies, including shadow policies.
+    pub fn keys(&self) -> impl Iterator<Item = &ResourceKey> {
+        self.by_key.keys()
+    }
+
+    /// Returns whether the table has no policies.
+    pub fn is_empty(&self) -> bool {
+        self.by_key.is_empty()
+    }
+
+    /// Returns all policies except shadow policies.
+    pub fn effective(&self) -> &MatchedPolicies {
+        &self.effective
+    }
+
+    /// Returns whether `policy` selects `attachment`. A policy that targets a MeshHTTPRoute selects
+    /// what the route does.
+    pub fn selects(&self, policy: &TargetRefPolicy, attachment: &Attachment<'_>) -> bool {
+        if policy.target.kind != TargetKind::MeshHTTPRoute {
+            return policy.selects(attachment);
+        }
+        let name = &policy.target.name;
+        let routes = self.http_routes.range((name.clone(), String::new())..);
+        let mut routes = routes.take_while(|((route, _), _)| route == name);
+        policy.reaches(&attachment.proxy) && routes.any(|(_, route)| route.selects(attachment))
+    }
+
+    /// Returns the policies that select any of `attachments`.
+    pub fn matching(&self, attachments: &[Attachment<'_>]) -> MatchedPolicies {
+        self.effective.filter(|policy| {
+            let mut attachments = attachments.iter();
+            attachments.any(|attachment| self.selects(policy, attachment))
+        })
+    }
+}

@@ -1,0 +1,1 @@
+//! Tests of selection, order and merging.

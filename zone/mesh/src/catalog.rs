@@ -1,0 +1,200 @@
+//! The ports of a mesh's MeshServices, MeshExternalServices and MeshMultiZoneServices, and the
+//! resolution of a route's backends to them (targetref §3.6).
+//!
+//! Each port has a generated service name, which destinations use as their `kuma.io/service` tag.
+//! Clusters and invalidation therefore work the same way for these services and for service tags.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::targetref::{BackendRef, Destination, ResourceIdentity, TargetKind};
+use torii_resource::{Resource, ResourceKey, Stamp};
+
+use crate::protocol::Protocol;
+
+/// A port of a MeshService, MeshExternalService or MeshMultiZoneService.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CatalogPort {
+    /// The generated service name, `MESH_NAME_NAMESPACE_ZONE_msvc_PORT` (targetref §5.4).
+    pub service: Arc<str>,
+    /// Key of the resource.
+    pub key: ResourceKey,
+    /// Kind of the resource.
+    pub kind: TargetKind,
+    /// Display name and labels of the resource.
+    pub identity: ResourceIdentity,
+    /// When the resource was created.
+    pub created: Stamp,
+    /// The port that clients use.
+    pub port: u32,
+    /// Name of the port, or its number if it has none.
+    pub port_name: String,
+    /// The protocol of the port.
+    pub protocol: Protocol,
+}
+
+impl CatalogPort {
+    /// Describes a port of `resource`, which is of kind `kind`. `name` may be empty.
+    pub fn new(
+        resource: &Resource,
+        kind: TargetKind,
+        (port, name): (u32, &str),
+        protocol: Protocol,
+    ) -> Self {
+        let identity = ResourceIdentity::of(resource);
+        let short_name = match kind {
+            TargetKind::MeshExternalService => "extsvc",
+            TargetKind::MeshMultiZoneService => "mzsvc",
+            _ => "msvc",
+        };
+        let service = format!(
+            "{}_{}_{}_{}_{short_name}_{port}",
+            resource.key.mesh,
+            identity.name,
+            identity.namespace().unwrap_or_default(),
+            identity.zone().unwrap_or_default(),
+        );
+        Self {
+            service: service.into(),
+            key: resource.key.clone(),
+            kind,
+            identity,
+            created: resource.created,
+            port,
+            port_name: match name {
+                "" => port.to_string(),
+                name => name.to_owned(),
+            },
+            protocol,
+        }
+    }
+}
+
+/// The ports of all services of one mesh. Cheap to clone and to compare.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ServiceCatalog {
+    by_service: OrdMap<Arc<str>, Arc<CatalogPort>>,
+    by_key: OrdMap<ResourceKey, Vec<Arc<CatalogPort>>>,
+    /// By display name and generated name.
+    by_name: OrdMap<(String, Arc<str>), Arc<CatalogPort>>,
+}
+
+impl ServiceCatalog {
+    /// Replaces the ports of a resource. Returns whether they changed.
+    pub fn put(&mut self, key: &ResourceKey, ports: Vec<CatalogPort>) -> bool {
+        let ports: Vec<_> = ports.into_iter().map(Arc::new).collect();
+        if self.ports_of(key) == ports {
+            return false;
+        }
+        let name = |port: &CatalogPort| (port.identity.name.clone(), port.service.clone());
+        for old in self.by_key.remove(key).into_iter().flatten() {
+            if self.get(&old.service).is_some_and(|port| port.key == *key) {
+                self.by_service.remove(&old.service);
+                self.by_name.remove(&name(&old));
+            }
+        }
+        for port in &ports {
+            self.by_service.insert(port.service.clone(), port.clone());
+            self.by_name.insert(name(port), port.clone());
+        }
+        if !ports.is_empty() {
+            self.by_key.insert(key.clone(), ports);
+        }
+        true
+    }
+
+    /// Returns the port with this generated service name.
+    pub fn get(&self, service: &str) -> Option<&Arc<CatalogPort>> {
+        self.by_service.get(service)
+    }
+
+    /// Returns the ports of a resource.
+    pub fn ports_of(&self, key: &ResourceKey) -> &[Arc<CatalogPort>] {
+        self.by_key.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns all ports by generated service name.
+    pub fn ports(&self) -> &OrdMap<Arc<str>, Arc<CatalogPort>> {
+        &self.by_service
+    }
+
+    /// Returns the destination tags of a backend of `route`, for a proxy in `zone`. If several
+    /// services match, the oldest one is used.
+    ///
+    /// # Errors
+    /// Returns the reason if the backend refers to a service or port that does not exist.
+    pub fn resolve(
+        &self,
+        backend: &BackendRef,
+        route: &ResourceIdentity,
+        zone: &str,
+    ) -> Result<Tags, String> {
+        let target = &backend.target;
+        let mut tags = target.tags.clone();
+        let service = match backend.is_resource() {
+            true => self.find(backend, route, zone)?.service.to_string(),
+            false if target.name.is_empty() => return Err("the backend has no name".to_owned()),
+            false => target.name.clone(),
+        };
+        tags.insert(SERVICE.to_owned(), service);
+        Ok(tags)
+    }
+
+    fn find(
+        &self,
+        backend: &BackendRef,
+        route: &ResourceIdentity,
+        zone: &str,
+    ) -> Result<&CatalogPort, String> {
+        let target = &backend.target;
+        let (kind, name) = (target.kind, &target.name);
+        let named = self.by_name.range((name.clone(), Arc::from(""))..);
+        let named = named.take_while(|((own, _), _)| own == name);
+        let candidates: Vec<&CatalogPort> = match target.labels.is_empty() {
+            true => named.map(|(_, port)| &**port).collect(),
+            false => self.by_service.values().map(|port| &**port).collect(),
+        };
+        let oldest = candidates
+            .into_iter()
+            .filter(|port| port.kind == kind && port.identity.is_referenced(target, route, zone))
+            .min_by_key(|port| (port.created.time, &port.key));
+        let Some(oldest) = oldest else {
+            return Err(match target.labels.is_empty() {
+                true => format!(
+                    "{kind} '{name}' does not exist in this zone and namespace: create it, or select it by labels"
+                ),
+                false => format!("no {kind} has these labels"),
+            });
+        };
+        let section = match backend.port {
+            Some(port) => port.to_string(),
+            None => target.section_name.clone(),
+        };
+        let mut ports = self.ports_of(&oldest.key).iter();
+        let port = ports.find(|port| {
+            kind == TargetKind::MeshExternalService
+                || port.port_name == section
+                || section.parse() == Ok(port.port)
+        });
+        port.map(|port| &**port).ok_or_else(|| {
+            let name = &oldest.identity.name;
+            format!("{kind} '{name}' has no port '{section}': set port to one of its ports")
+        })
+    }
+
+    /// Returns what the `to` items of policies are compared with for a service name.
+    pub fn destination<'a>(&'a self, service: &'a str, zone: &'a str) -> Destination<'a> {
+        match self.get(service) {
+            Some(port) => Destination::Resource {
+                kind: port.kind,
+                identity: &port.identity,
+                port: port.port,
+                port_name: &port.port_name,
+                zone,
+            },
+            None => Destination::Tagged { service, zone },
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Applies changes of targetRef policies. They take effect at the end of a batch, so that each proxy
+//! is matched once however many policies changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_resource::targetref::{MatchedPolicies, TargetKind, TargetRefPolicy};
+use torii_resource::{KindEntry, Resource, ResourceKey};
+
+use crate::index::AffectedProxies;
+use crate::index::mesh::MeshIndex;
+use crate::index::mesh::members::{invalidate_group, set_service_user};
+
+/// The policies of each sidecar, and the changes of the current batch.
+#[derive(Debug, Default)]
+pub(super) struct TargetRefState {
+    /// Omits the sidecars that no policy selects.
+    by_sidecar: BTreeMap<Arc<str>, MatchedPolicies>,
+    /// The services that the routes of sidecars refer to.
+    pub(super) routed_services: BTreeSet<Arc<str>>,
+    /// The old and new versions of the changed policies.
+    changed: Vec<Arc<TargetRefPolicy>>,
+    /// The Dataplanes that were added, changed or removed.
+    pub(super) changed_sidecars: BTreeSet<Arc<str>>,
+    /// Set when backends may resolve to other services than before.
+    pub(super) catalog_changed: bool,
+}
+
+impl TargetRefState {
+    /// Returns the policies that select any part of a sidecar.
+    pub(super) fn of_sidecar(&self, name: &str) -> MatchedPolicies {
+        self.by_sidecar.get(name).cloned().unwrap_or_default()
+    }
+}
+
+impl MeshIndex {
+    /// Adds, replaces or removes a targetRef policy.
+    ///
+    /// # Errors
+    /// Returns why the policy cannot be decoded. It is still matched, so that a security policy
+    /// fails closed.
+    pub(super) fn put_target_ref_policy(
+        &mut self,
+        kind: &KindEntry,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+    ) -> Result<(), String> {
+        let new = resource.and_then(|resource| kind.decode_target_ref_policy(resource));
+        let invalid = new.as_ref().and_then(|policy| policy.invalid.clone());
+        let changed = self.tables.target_refs.put(key, new);
+        self.target_refs.changed.extend(changed);
+        invalid.map_or(Ok(()), |violations| Err(violations.to_string()))
+    }
+
+    /// Matches the proxies that the batch may have affected.
+    pub(super) fn refresh_target_refs(&mut self, affected: &mut AffectedProxies) {
+        let mut changed = std::mem::take(&mut self.target_refs.changed);
+        let catalog_changed = std::mem::take(&mut self.target_refs.catalog_changed);
+        if catalog_changed || !changed.is_empty() {
+            self.match_groups(catalog_changed, affected);
+        }
+        changed.retain(|policy| policy.target.kind != TargetKind::MeshGateway);
+        if catalog_changed || changed.iter().any(|policy| policy.is_route()) {
+            let all = self.tables.target_refs.effective().iter();
+            let routes = all.filter(|policy| policy.target.kind != TargetKind::MeshGateway);
+            self.target_refs.routed_services = self.tables.backend_services(routes);
+        }
+        self.match_sidecars(&changed, affected);
+    }
+
+    fn match_groups(&mut self, catalog_changed: bool, affected: &mut AffectedProxies) {
+        for (name, group) in &mut self.groups {
+            let change = group.match_target_refs(&self.tables);
+            if change.affected || catalog_changed && group.has_target_ref_routes() {
+                invalidate_group(group, affected);
+            }
+            for service in change.services {
+                let uses = group.uses(&service);
+                set_service_user(&mut self.groups_by_service, &service, name, uses);
+            }
+        }
+    }
+
+    fn match_sidecars(&mut self, changed: &[Arc<TargetRefPolicy>], affected: &mut AffectedProxies) {
+        let mut names = std::mem::take(&mut self.target_refs.changed_sidecars);
+        let (table, zone) = (&self.tables.target_refs, &*self.tables.zone);
+        if table.is_empty() && changed.is_empty() && self.target_refs.by_sidecar.is_empty() {
+            return;
+        }
+        if !changed.is_empty() {
+            let selected = self.tables.dataplanes.sidecars().filter(|(name, sidecar)| {
+                let proxy = sidecar.unpack(self.id(name));
+                let attachments = proxy.attachments(zone);
+                changed.iter().any(|policy| {
+                    (attachments.iter()).any(|attachment| table.selects(policy, attachment))
+                })
+            });
+            names.extend(selected.map(|(name, _)| name.clone()));
+        }
+        // Replicas share one copy.
+        let mut distinct = BTreeSet::new();
+        for name in names {
+            let Some(proxy) = self.dataplane(&name) else {
+                self.target_refs.by_sidecar.remove(&name);
+                continue;
+            };
+            let matched = table.matching(&proxy.attachments(zone));
+            if matched == self.target_refs.of_sidecar(&name) {
+                continue;
+            }
+            affected.sidecars.insert(proxy.id);
+            distinct.insert(matched.clone());
+            match distinct.get(&matched).filter(|shared| !shared.is_empty()) {
+                Some(shared) => self.target_refs.by_sidecar.insert(name, shared.clone()),
+                None => self.target_refs.by_sidecar.remove(&name),
+            };
+        }
+    }
+}
