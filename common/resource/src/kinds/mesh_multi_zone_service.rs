@@ -1,14 +1,22 @@
-//! MeshMultiZoneService.
+//! MeshMultiZoneService: one service that combines MeshServices of any zones (targetref §5.3).
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use crate::json_kind::JsonKind;
-use crate::kind::{Descriptor, SyncFlags};
+use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::kinds::mesh_service::{ServiceLabelSelector, check_ports, default_protocol};
+use crate::tags::TagSet;
+use crate::violation::Violations;
+
+const PROTOCOLS: [&str; 5] = ["grpc", "http", "http2", "kafka", "tcp"];
 
 /// The MeshMultiZoneService kind.
 #[derive(Debug)]
 pub struct MeshMultiZoneService;
 
 impl JsonKind for MeshMultiZoneService {
-    type Spec = serde_json::Map<String, serde_json::Value>;
+    type Spec = MeshMultiZoneServiceSpec;
 
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshMultiZoneService",
@@ -16,4 +24,93 @@ impl JsonKind for MeshMultiZoneService {
         &["mzsvc"],
         SyncFlags::GLOBAL_TO_ZONE,
     );
+
+    fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
+        let mut violations = Violations::new();
+        if spec.selector.mesh_service.match_labels.is_empty() {
+            violations.add("spec.selector.meshService.matchLabels", "cannot be empty");
+        }
+        if spec.ports.is_empty() {
+            violations.add("spec.ports", "cannot be empty");
+        }
+        for (index, port) in spec.ports.iter().enumerate() {
+            if port.name.as_deref() == Some("") {
+                violations.add(format!("spec.ports[{index}].name"), "must not be empty");
+            }
+            if !PROTOCOLS.contains(&port.app_protocol.as_str()) {
+                violations.add(
+                    format!("spec.ports[{index}].appProtocol"),
+                    format!("appProtocol must be one of: {}", PROTOCOLS.join(", ")),
+                );
+            }
+        }
+        violations
+    }
+
+    fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
+        check_ports(spec.ports.iter().map(|port| (port.port, &port.name)))
+    }
+}
+
+/// The spec of a MeshMultiZoneService.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MeshMultiZoneServiceSpec {
+    /// The MeshServices that serve the service.
+    pub selector: MultiZoneSelector,
+    /// The ports that clients use. Each leads to the MeshServices' ports with the same number.
+    pub ports: Vec<MultiZonePort>,
+}
+
+/// Selects MeshServices in all zones.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MultiZoneSelector {
+    /// The labels of the MeshServices. Must not be empty.
+    pub mesh_service: ServiceLabelSelector,
+}
+
+impl MultiZoneSelector {
+    /// Returns whether a MeshService with these labels is selected.
+    pub fn selects(&self, labels: &impl TagSet) -> bool {
+        !self.mesh_service.match_labels.is_empty() && self.mesh_service.matches(labels)
+    }
+}
+
+/// A port of a MeshMultiZoneService.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MultiZonePort {
+    /// The name that a `sectionName` refers to. Defaults to the port number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The port that clients use, from 1 to 65535.
+    pub port: u32,
+    /// `tcp`, `http`, `http2`, `grpc` or `kafka`.
+    #[serde(default = "default_protocol")]
+    pub app_protocol: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::kinds::test_util::kuma_fields;
+
+    #[test]
+    fn selector_and_valid_ports_are_required() {
+        let fields = |spec: &str| {
+            kuma_fields(&format!(
+                "{{type: MeshMultiZoneService, mesh: m, name: a, spec: {{{spec}}}}}"
+            ))
+        };
+        assert_eq!(
+            fields(""),
+            ["spec.selector.meshService.matchLabels", "spec.ports"]
+        );
+        assert_eq!(
+            fields(
+                "selector: {meshService: {matchLabels: {a: b}}}, ports: [{port: 1}, {port: 2, name: '', appProtocol: udp}]"
+            ),
+            ["spec.ports[1].name", "spec.ports[1].appProtocol"]
+        );
+    }
 }

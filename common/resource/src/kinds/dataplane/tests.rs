@@ -275,3 +275,21 @@ fn hostname_gets_warning_only_if_proxy_listens_on_it() {
         }
     }
 }
+
+#[test]
+fn backend_references_need_kind_target_and_port() {
+    let fields = |fields: &str| {
+        let inbound = "inbound: [{port: 80, tags: {kuma.io/service: web}}]";
+        kuma_fields(&networking(&format!("{inbound}, {fields}")))
+    };
+    let valid = "outbound: [{port: 81, backendRef: {kind: MeshExternalService, name: a}}]";
+    assert_eq!(fields(valid), NONE);
+    assert_eq!(
+        fields("outbound: [{port: 81, backendRef: {kind: Service}}]"),
+        [".kind", "", ".port"].map(|name| format!("networking.outbound[0].backendRef{name}"))
+    );
+    assert_eq!(
+        fields("transparentProxying: {reachableBackends: {refs: [{kind: MeshService}]}}"),
+        ["networking.transparentProxying.reachableBackends.refs[0].name"]
+    );
+}

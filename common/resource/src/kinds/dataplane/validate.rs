@@ -27,6 +27,9 @@ pub(super) fn check(spec: &Spec) -> Violations {
         return violations;
     };
     check_admin(networking, &mut violations);
+    if let Some(redirection) = &networking.transparent_proxying {
+        check_reachable_backends(redirection, &mut violations);
+    }
     let gateway = networking
         .gateway
         .as_ref()
@@ -213,7 +216,18 @@ fn check_outbound(path: &str, outbound: &Outbound, violations: &mut Violations) 
         );
     }
     // Since Kuma 2.7, an outbound selects its destination by tags or by a backend reference.
-    if outbound.backend_ref.is_some() {
+    if let Some(reference) = &outbound.backend_ref {
+        let path = format!("{path}.backendRef");
+        check_backend_kind(&path, &reference.kind, violations);
+        if reference.name.is_empty() && reference.labels.is_empty() {
+            violations.add(&path, "either 'name' or 'labels' should be specified");
+        }
+        if reference.kind != "MeshExternalService" {
+            check_port(format!("{path}.port"), reference.port, violations);
+        }
+        if !outbound.tags.is_empty() {
+            violations.add(path, "both backendRef and tags/service cannot be defined");
+        }
         return;
     }
     let rules = TagRules {
@@ -221,6 +235,39 @@ fn check_outbound(path: &str, outbound: &Outbound, violations: &mut Violations) 
         ..TagRules::SERVICE_TAGS
     };
     check_tags(&format!("{path}.tags"), &outbound.tags, rules, violations);
+}
+
+fn check_backend_kind(path: &str, kind: &str, violations: &mut Violations) {
+    const KINDS: [&str; 3] = ["MeshExternalService", "MeshMultiZoneService", "MeshService"];
+    if !KINDS.contains(&kind) {
+        let reason = format!("invalid value. Available values are: {}", KINDS.join(","));
+        violations.add(format!("{path}.kind"), reason);
+    }
+}
+
+fn check_reachable_backends(redirection: &TransparentProxying, violations: &mut Violations) {
+    let references = redirection
+        .reachable_backends
+        .iter()
+        .flat_map(|all| &all.refs);
+    for (index, reference) in references.enumerate() {
+        let path = format!("networking.transparentProxying.reachableBackends.refs[{index}]");
+        check_backend_kind(&path, &reference.kind, violations);
+        let (has_name, has_namespace) =
+            (!reference.name.is_empty(), !reference.namespace.is_empty());
+        if !has_name && has_namespace {
+            violations.add(
+                format!("{path}.name"),
+                "name is required, when namespace is defined",
+            );
+        } else if !has_name && reference.labels.is_empty() {
+            violations.add(format!("{path}.name"), "name or labels are required");
+        }
+        if (has_name || has_namespace) && !reference.labels.is_empty() {
+            let reason = "labels cannot be defined when name is specified";
+            violations.add(format!("{path}.labels"), reason);
+        }
+    }
 }
 
 /// Rejects ports that Envoy cannot listen on, which would make it NACK the whole update. Kuma
