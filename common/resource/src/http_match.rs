@@ -66,6 +66,8 @@ pub struct QueryMatch {
 pub enum ValueMatch {
     /// Has this value.
     Exact(String),
+    /// Has a value that starts with this text, which is not empty.
+    Prefix(String),
     /// Has a value that matches this RE2 expression as a whole.
     Regex(String),
     /// Has any value.

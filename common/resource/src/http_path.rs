@@ -46,6 +46,13 @@ pub fn normalize(target: &str) -> Result<NormalizedPath, &'static str> {
     Ok(NormalizedPath { path, redirect })
 }
 
+/// Applies only `normalize_path` to a request target, as the outbound of a sidecar does. Returns
+/// `None` if Envoy would reject the path.
+pub fn resolve_dot_segments(target: &str) -> Option<String> {
+    let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+    Some(remove_dot_segments(&decode(path).ok()?) + query)
+}
+
 fn unescape_slashes(path: &str) -> String {
     path.replace("%2F", "/")
         .replace("%2f", "/")

@@ -9,6 +9,7 @@ mod destination;
 mod matched;
 mod merge;
 mod policy;
+pub(crate) mod route;
 mod select;
 mod table;
 mod target;

@@ -44,7 +44,7 @@ fn has_path_prefix(path: &str, root: &str) -> bool {
 }
 
 /// Checks a condition on a header or query parameter, which holds if any of its values meets it.
-fn check_value(
+pub(crate) fn check_value(
     kind: &str,
     name: &str,
     condition: &ValueMatch,
@@ -57,6 +57,8 @@ fn check_value(
         ValueMatch::Present => Ok(()),
         ValueMatch::Exact(expected) if values.contains(&expected.as_str()) => Ok(()),
         ValueMatch::Exact(expected) => Err(format!("{kind} {name} is not {expected}")),
+        ValueMatch::Prefix(start) if values.iter().any(|value| value.starts_with(start)) => Ok(()),
+        ValueMatch::Prefix(start) => Err(format!("{kind} {name} does not start with {start}")),
         ValueMatch::Regex(pattern) => {
             for value in values {
                 if regex_matches(pattern, value)? {
@@ -77,6 +79,7 @@ fn regex_matches(pattern: &str, text: &str) -> Result<bool, String> {
 pub(crate) fn describe_conditions(matcher: &HttpMatch) -> String {
     let describe = |kind: &str, name: &str, value: &ValueMatch| match value {
         ValueMatch::Exact(text) => format!("{kind} {name} = {text}"),
+        ValueMatch::Prefix(text) => format!("{kind} {name} starts with {text}"),
         ValueMatch::Regex(pattern) => format!("{kind} {name} ~ {pattern}"),
         ValueMatch::Present => format!("{kind} {name} present"),
         ValueMatch::Absent => format!("{kind} {name} absent"),

@@ -20,10 +20,10 @@ use torii_ir::{Diagnostics, Endpoint, Endpoints, ResourceRef};
 use torii_mesh::{SidecarView, VipOutbound};
 use torii_resource::kinds::{self, TrafficPermission};
 use torii_resource::tags::SERVICE;
-use torii_resource::{CompactMap, ResourceKey, policy};
+use torii_resource::{CompactMap, ResourceKey, http_path, policy};
 use torii_translate::outbound::{
-    AddressOutbound, OutboundResolver, ServedOutbound, WeightedDestination, is_passthrough_enabled,
-    outbounds,
+    AddressOutbound, OutboundResolver, ServedOutbound, TargetRule, WeightedDestination,
+    is_passthrough_enabled, outbounds,
 };
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{self, ClusterSpec};
@@ -221,7 +221,7 @@ fn route_outcome(
         return refused("the proxy has no outbounds");
     };
     let Some(target) = client.target(outbound, report) else {
-        return refused("the matching TrafficRoute has no usable destination");
+        return refused("the matching route has no usable destination");
     };
     let protocol = client.protocol(&target);
     explanation.protocol = Some(protocol.as_str().to_owned());
@@ -230,15 +230,32 @@ fn route_outcome(
             "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
         );
     }
+    let request = &query.request;
+    let normalized = http_path::resolve_dot_segments(&request.target);
+    let normalized = normalized.filter(|_| target.normalizes_path());
+    let path = normalized.as_deref().unwrap_or(&request.target);
     let mut rules = target.rules.iter().filter(|_| protocol.is_http());
-    let rule = rules.find(|(rule, _)| rule::matches(rule, &query.request));
-    explanation.route = target.route.map(|route| match rule {
-        Some((rule, _)) => format!("{route}, {}", rule.source.field),
-        None => route.to_string(),
-    });
-    let destinations = rule.map_or(&target.default_destinations, |(_, destinations)| {
-        destinations
-    });
+    let matched = rules.find(|candidate| rule::matches(&candidate.rule, request, path));
+    explanation.route = match matched.map(|matched| &matched.rule.source) {
+        Some(source) => Some(format!("{}, {}", source.resource, source.field)),
+        None => target.route.map(ToString::to_string),
+    };
+    if let Some(TargetRule { rule, mirrors, .. }) = matched {
+        if let Some(redirect) = &rule.redirect {
+            return OutboundOutcome::Redirected {
+                status: redirect.status as u16,
+                location: rule::location(rule, redirect, &request.authority, path),
+            };
+        }
+        explanation.notes.extend(mirrors.iter().map(|(to, share)| {
+            format!(
+                "{}% of the requests are mirrored to {}",
+                share.get(),
+                to.service()
+            )
+        }));
+    }
+    let destinations = matched.map_or(&target.default_destinations, |rule| &rule.destinations);
     let total: f64 = destinations
         .iter()
         .map(|share| f64::from(share.weight))

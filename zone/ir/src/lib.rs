@@ -55,7 +55,8 @@ pub use patch::{
 pub use permission::{AllowedClients, ClientMatch};
 pub use route::{
     Action, Backend, Fallback, Forward, HostRewrite, Mirror, PathRewrite, Redirect, RedirectPort,
-    RedirectStatus, Route, RouteId, RouteTable, Rule, Target, VirtualHost, shadowed_routes,
+    RedirectStatus, Route, RouteId, RouteTable, Rule, Target, TieBreak, VirtualHost,
+    shadowed_routes,
 };
 pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};
 pub use source::{ResourceRef, Source, Sourced};

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::{HeaderEdits, Source};
+use crate::{HeaderEdits, HeaderMatch, QueryMatch, Redirect, Source, ValueMatch};
 
 /// The conditions and request changes of one rule. The first rule that matches applies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -14,9 +14,13 @@ pub struct OutboundRule {
     pub path: Option<StringMatch>,
     /// `None` matches any method.
     pub method: Option<StringMatch>,
-    /// Conditions by header name, all of which must hold.
-    pub headers: Vec<(String, StringMatch)>,
-    /// `None` keeps the path.
+    /// Conditions on headers, all of which must hold.
+    pub headers: Vec<HeaderMatch>,
+    /// Conditions on query parameters, all of which must hold.
+    pub query: Vec<QueryMatch>,
+    /// Set if the sidecar responds with a redirect. A new host also replaces the request's port.
+    pub redirect: Option<Redirect>,
+    /// Applies to the forwarded request or to the redirect's location. `None` keeps the path.
     pub path_rewrite: Option<OutboundPathRewrite>,
     /// `None` keeps the Host header, except toward external services.
     pub host_rewrite: Option<OutboundHostRewrite>,
@@ -36,6 +40,16 @@ pub enum StringMatch {
     Prefix(String),
     /// Matches this RE2 expression as a whole.
     Regex(String),
+}
+
+impl From<StringMatch> for ValueMatch {
+    fn from(condition: StringMatch) -> Self {
+        match condition {
+            StringMatch::Exact(text) => Self::Exact(text),
+            StringMatch::Prefix(text) => Self::Prefix(text),
+            StringMatch::Regex(pattern) => Self::Regex(pattern),
+        }
+    }
 }
 
 /// A rewrite of the request path.

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use serde::{Serialize, Serializer};
 
 use torii_resource::Stamp;
+use torii_resource::hostname::specificity;
 use torii_resource::http_match::{self, HttpMatch, MatchRank};
+use torii_resource::targetref::TargetRefPolicy;
 
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{
@@ -70,7 +72,7 @@ pub enum Fallback {
 pub struct RouteId {
     /// The route resource.
     pub resource: ResourceRef,
-    /// Index of the rule in the resource.
+    /// Index of the rule in the resource. The rules of a MeshHTTPRoute are counted across its items.
     pub rule: usize,
     /// Index of the match in the rule.
     pub r#match: usize,
@@ -97,9 +99,9 @@ pub struct Route {
     pub id: RouteId,
     /// The match in the route resource.
     pub source: Source,
-    /// When the route resource was created. Of two equal matches, the older one wins.
+    /// Decides between routes whose matches are equally specific.
     #[serde(skip)]
-    pub created: Stamp,
+    pub tie_break: TieBreak,
     /// The conditions on the request.
     #[serde(rename = "match")]
     pub matcher: HttpMatch,
@@ -111,20 +113,77 @@ pub struct Route {
     pub rule: Arc<Rule>,
 }
 
+/// The order that a route's API gives to equally specific matches. All routes of a virtual host have
+/// the same variant.
+#[derive(Clone, Debug, PartialEq)]
+pub enum TieBreak {
+    /// When a MeshGatewayRoute was created. The older one wins.
+    Age(Stamp),
+    /// For a MeshHTTPRoute, the more specific hostname wins, then the stronger policy, then the later
+    /// item (targetref §3.5).
+    Policy {
+        /// The hostname in the route, or `*`.
+        hostname: Arc<str>,
+        /// The route.
+        policy: Arc<TargetRefPolicy>,
+        /// Index in the route's `to`.
+        item: usize,
+    },
+}
+
+impl TieBreak {
+    /// Returns the order of two routes, and the rule that decides it.
+    fn compare(&self, other: &Self) -> (Ordering, &'static str) {
+        match (self, other) {
+            (Self::Age(own), Self::Age(other)) => (own.cmp(other), "the older route comes first"),
+            (Self::Age(_), Self::Policy { .. }) => (Ordering::Less, ""),
+            (Self::Policy { .. }, Self::Age(_)) => (Ordering::Greater, ""),
+            (
+                Self::Policy {
+                    hostname,
+                    policy,
+                    item,
+                },
+                Self::Policy {
+                    hostname: other_hostname,
+                    policy: other_policy,
+                    item: other_item,
+                },
+            ) => {
+                if hostname != other_hostname {
+                    let order = specificity(hostname).cmp(&specificity(other_hostname));
+                    (order, "the more specific hostname comes first")
+                } else if policy.key != other_policy.key {
+                    let reason = "the route with the more specific targetRef comes first, and then the first by name";
+                    (other_policy.cmp_precedence(policy), reason)
+                } else {
+                    (
+                        other_item.cmp(item),
+                        "the later item of a route comes first",
+                    )
+                }
+            }
+        }
+    }
+}
+
 impl Route {
-    /// Orders the routes of a virtual host: by the specificity of the match, then by age, then by
-    /// ID (gateway-xds §3.4). Two different routes never compare equal.
+    /// Orders the routes of a virtual host: by the specificity of the match, then by the
+    /// [`TieBreak`], then by ID (gateway-xds §3.4). Two different routes never compare equal.
     pub fn precedence(&self, other: &Self) -> Ordering {
-        let (rank, other_rank) = (self.matcher.rank(), other.matcher.rank());
-        (rank, self.created, &self.id).cmp(&(other_rank, other.created, &other.id))
+        let by_match = self.matcher.rank().cmp(&other.matcher.rank());
+        by_match
+            .then_with(|| self.tie_break.compare(&other.tie_break).0)
+            .then_with(|| self.id.cmp(&other.id))
     }
 
     /// Explains why this route has lower precedence than `earlier`.
     pub fn explain_order(&self, earlier: &Self) -> &'static str {
+        let (order, tie_break) = self.tie_break.compare(&earlier.tie_break);
         if let Some(reason) = self.matcher.rank().explain_order(&earlier.matcher.rank()) {
             reason
-        } else if self.created != earlier.created {
-            "the older route comes first"
+        } else if order.is_ne() {
+            tie_break
         } else if self.id.resource != earlier.id.resource {
             "equal matches are ordered by route name"
         } else {

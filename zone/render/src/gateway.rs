@@ -5,7 +5,7 @@
 mod action;
 pub(crate) mod filter_chain;
 mod listener;
-mod redirect;
+pub(crate) mod redirect;
 pub(crate) mod route;
 pub(crate) mod route_match;
 mod route_table;

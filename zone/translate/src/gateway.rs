@@ -10,6 +10,7 @@
 //! - Routes, policies and services are compared by `Arc` identity. The cache holds those `Arc`s, so
 //!   their addresses cannot be reused.
 
+mod attached_rules;
 mod clusters;
 mod diff;
 mod listener_routes;
@@ -33,6 +34,7 @@ use torii_resource::{ResourceKey, kinds};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::{ineffective, listener, policies};
 use crate::policy::{access_log, proxy_template, tracing};
+use crate::targetref::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
 use clusters::ClusterCache;
@@ -74,6 +76,7 @@ pub struct Translator {
     /// In the order of the view's listeners.
     listener_routes: Vec<ListenerRoutes>,
     route_warnings: RouteWarnings,
+    policy_routes: GatewayRoutes,
     clusters: ClusterCache,
     certificates: CertificateCache,
     secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
@@ -109,6 +112,8 @@ impl Translator {
         let mut report = Diagnostics::default();
         let changes = self.diff_view(view);
         self.update_routes(view);
+        self.policy_routes
+            .update(self.view.as_deref(), view, &mut report);
         let mesh = &view.upstreams.mesh;
         let resource = view
             .gateway

@@ -1,9 +1,9 @@
 //! Translates resources into the [IR](torii_ir), and reports what cannot be served.
 //!
 //! [`Translator`] turns the index's view of a gateway group into an [`ir::Gateway`]. The `kuma`
-//! module holds the rules of Kuma's API: listeners, hostnames, routes and policy selection. The
-//! `gateway` module assembles their results and caches them, so that the cost of a translation is
-//! proportional to the change.
+//! module holds the rules of Kuma's API: listeners, hostnames, routes and policy selection, and
+//! `targetref` those of MeshHTTPRoute and MeshTCPRoute. The `gateway` module assembles their results
+//! and caches them, so that the cost of a translation is proportional to the change.
 //!
 //! Sidecars, zone ingresses and zone egresses have no complete IR yet. Their renderers call
 //! [`policy`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
@@ -17,6 +17,7 @@ mod kuma;
 pub mod last_known_good;
 pub mod outbound;
 pub mod policy;
+mod targetref;
 pub mod tls;
 pub mod upstream;
 

@@ -2,6 +2,8 @@
 
 mod address;
 mod model;
+mod route_rule;
+mod routes;
 mod rule;
 mod target;
 
@@ -9,12 +11,13 @@ use torii_ir::Diagnostics;
 use torii_mesh::{MeshSettings, Protocol, SidecarView, UpstreamView};
 use torii_resource::tags::Tags;
 
+use crate::outbound::routes::OutboundRoutes;
 use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use crate::upstream::policies::SidecarPolicies;
 
 pub use address::AddressOutbound;
 pub use model::{ServedOutbound, inbound_has_listener, outbounds};
-pub use target::{OutboundTarget, WeightedDestination};
+pub use target::{OutboundTarget, TargetRule, WeightedDestination};
 
 /// Resolves the outbounds of one sidecar.
 #[derive(Clone, Copy, Debug)]
@@ -41,9 +44,16 @@ impl<'a> OutboundResolver<'a> {
         outbound: ServedOutbound<'_>,
         report: &mut Diagnostics,
     ) -> Option<OutboundTarget<'a>> {
-        let route = self.policies.select(outbound.service);
-        let route = route.filter(|_| outbound.pod.is_none_or(|pod| pod.has_service));
-        let mut target = OutboundTarget::resolve(route, outbound, report)?;
+        let routes = OutboundRoutes {
+            matched: &self.policies.client.matched,
+            upstreams: &self.policies.client.upstreams,
+            outbound,
+        };
+        let mut target = if outbound.pod.is_none_or(|pod| pod.has_service) {
+            routes.resolve(self.policies.select(outbound.service), report)?
+        } else {
+            OutboundTarget::direct(outbound)
+        };
         if let Some(pod) = outbound.pod {
             target.pin_to_pod(outbound, pod.protocol);
         }
@@ -79,12 +89,21 @@ impl<'a> OutboundResolver<'a> {
         Some((upstream, info))
     }
 
+    /// Returns the protocol of the outbound's listener.
+    pub fn protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
+        if target.tcp_only {
+            Protocol::Tcp
+        } else {
+            self.upstream_protocol(target)
+        }
+    }
+
     /// Returns the common protocol of all destinations, or TCP if any is unknown.
     ///
     /// A destination that never had endpoints is ignored, and one that lost its endpoints keeps its
     /// last known protocol. The protocol of a cross-mesh gateway is unknown here, and the proxy
     /// cannot see into TLS that the client originates (mesh-traffic §2.3, §5.5).
-    pub fn protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
+    pub fn upstream_protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
         let protocols = target
             .destinations()
             .flat_map(|weighted| match weighted.mesh {

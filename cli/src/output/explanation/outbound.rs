@@ -45,6 +45,9 @@ fn write_outcome(outcome: &OutboundOutcome, writer: &mut ExplanationWriter) {
         OutboundOutcome::Passthrough { reason } => {
             writer.line("outcome", "passthrough", Some(reason));
         }
+        OutboundOutcome::Redirected { status, location } => {
+            writer.line("outcome", &format!("{status} to {location}"), None);
+        }
         OutboundOutcome::Unknown => writer.line("outcome", UNKNOWN_VALUE, None),
         OutboundOutcome::Refused { reason } => {
             writer.line(

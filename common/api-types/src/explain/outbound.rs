@@ -55,6 +55,13 @@ pub enum OutboundOutcome {
         /// The backends with their traffic shares. Requests to a backend that has a problem fail.
         backends: Vec<BackendTrace>,
     },
+    /// The sidecar responds with a redirect.
+    Redirected {
+        /// The response status.
+        status: u16,
+        /// Value of the `Location` header.
+        location: String,
+    },
     /// The request bypasses the mesh.
     #[serde(rename = "past")]
     Passthrough {

@@ -173,6 +173,20 @@ impl MeshIndex {
             .flat_map(|hostname| hostname.ports.values());
         let by_name = by_name.map(|target| &*target.tags);
         let by_route = tables.routes.iter().flat_map(|route| route.destinations());
+        let policies = tables.target_refs.effective().iter();
+        let by_policy = policies.flat_map(|route| {
+            let subsets = route
+                .backends
+                .iter()
+                .filter(|backend| !backend.target.tags.is_empty());
+            subsets.flat_map(|backend| {
+                tables
+                    .catalog
+                    .resolve(backend, &route.identity, &tables.zone)
+            })
+        });
+        let by_policy: Vec<Tags> = by_policy.collect();
+        let by_route = by_route.chain(&by_policy);
         let mut requested = RequestedTags::new();
         for tags in by_name.chain(by_route).chain(self.route_destinations()) {
             let Some(service) = tags.get(SERVICE) else {

@@ -1,6 +1,6 @@
 //! Builds the Envoy `RouteMatch` of a route (gateway-xds §3.5, steps 1, 2, 7 and 8).
 
-use torii_ir::{HttpMatch, PathMatch, PathRewrite, Route, ValueMatch};
+use torii_ir::{HttpMatch, PathMatch, PathRewrite, QueryMatch, Route, ValueMatch};
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::config::route::v3::query_parameter_matcher::QueryParameterMatchSpecifier;
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
@@ -50,7 +50,7 @@ pub(super) fn route_match(matcher: &HttpMatch, path: PathSpecifier) -> RouteMatc
     RouteMatch {
         path_specifier: Some(path),
         headers: header_matchers(matcher),
-        query_parameters: query_matchers(matcher),
+        query_parameters: query_matchers(&matcher.query),
         ..RouteMatch::default()
     }
 }
@@ -67,20 +67,27 @@ fn header_matchers(matcher: &HttpMatch) -> Vec<HeaderMatcher> {
         .map(|header| (&*header.name, &header.value));
     let mut headers: Vec<_> = method.chain(headers).collect();
     headers.sort_by_key(|(_, value)| rank(value));
-    let matchers = headers.into_iter().map(|(name, value)| HeaderMatcher {
+    let headers = headers.into_iter();
+    headers
+        .map(|(name, value)| header_matcher(name, value))
+        .collect()
+}
+
+/// Builds the matcher of one header.
+pub(crate) fn header_matcher(name: &str, value: &ValueMatch) -> HeaderMatcher {
+    HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(match string_matcher(value) {
             Some(matcher) => HeaderMatchSpecifier::StringMatch(matcher),
             None => HeaderMatchSpecifier::PresentMatch(*value == ValueMatch::Present),
         }),
         ..HeaderMatcher::default()
-    });
-    matchers.collect()
+    }
 }
 
 /// Returns the query matchers in [`rank`] order.
-fn query_matchers(matcher: &HttpMatch) -> Vec<QueryParameterMatcher> {
-    let mut queries: Vec<_> = matcher.query.iter().collect();
+pub(crate) fn query_matchers(query: &[QueryMatch]) -> Vec<QueryParameterMatcher> {
+    let mut queries: Vec<_> = query.iter().collect();
     queries.sort_by_key(|query| rank(&query.value));
     let matchers = queries.into_iter().map(|query| QueryParameterMatcher {
         name: query.name.clone(),
@@ -99,6 +106,7 @@ fn rank(value: &ValueMatch) -> u8 {
         ValueMatch::Regex(_) => 1,
         ValueMatch::Present => 2,
         ValueMatch::Absent => 3,
+        ValueMatch::Prefix(_) => 4,
     }
 }
 
@@ -106,6 +114,7 @@ fn rank(value: &ValueMatch) -> u8 {
 fn string_matcher(value: &ValueMatch) -> Option<StringMatcher> {
     let pattern = match value {
         ValueMatch::Exact(text) => MatchPattern::Exact(text.clone()),
+        ValueMatch::Prefix(text) => MatchPattern::Prefix(text.clone()),
         ValueMatch::Regex(pattern) => MatchPattern::SafeRegex(regex(pattern)),
         ValueMatch::Present | ValueMatch::Absent => return None,
     };

@@ -18,6 +18,7 @@ use crate::gateway::virtual_host::Context;
 use crate::gateway::{Translator, ViewChanges};
 use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
 use crate::kuma::{certificate, virtual_hosts};
+use crate::targetref;
 use crate::tls::covers_hostname;
 
 /// The inputs for translating a port.
@@ -91,6 +92,7 @@ impl Translator {
             let cached = &self.listener_routes;
             let routes = |listener: usize| &cached[listener].by_hostname;
             let hosts = virtual_hosts::hosts(group, routes, served, report);
+            let hosts = targetref::hosts::add(hosts, group, &self.policy_routes, served);
             let context = Context {
                 table: &name,
                 view,
@@ -104,7 +106,12 @@ impl Translator {
             return Some(Traffic::Http { route_table: name });
         }
         let cached = self.tcp_routes.entry(name).or_default();
-        let route = cached.update(group, view, &mut self.clusters, report);
+        let route = cached.update(
+            group,
+            (view, &self.policy_routes),
+            &mut self.clusters,
+            report,
+        );
         // Envoy would accept a chain without upstreams and then close every connection
         // (gateway-xds §5.2).
         if route.is_none() {

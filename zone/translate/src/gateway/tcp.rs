@@ -10,6 +10,7 @@ use crate::gateway::clusters::{ClusterCache, ClusterUse};
 use crate::kuma::backend::BackendPosition;
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::tcp;
+use crate::targetref::gateway_routes::GatewayRoutes;
 
 /// The cluster references held by one group of TCP or TLS listeners.
 #[derive(Debug, Default)]
@@ -24,12 +25,12 @@ impl CachedTcpRoute {
     pub(super) fn update(
         &mut self,
         group: &ListenerGroup<'_>,
-        view: &GatewayGroupView,
+        (view, policy_routes): (&GatewayGroupView, &GatewayRoutes),
         clusters: &mut ClusterCache,
         report: &mut Diagnostics,
     ) -> Option<ir::TcpRoute> {
         let before = std::mem::take(self);
-        let (route, references) = tcp::translate(group, &view.upstreams, report);
+        let (route, references) = tcp::translate(group, policy_routes, &view.upstreams, report);
         for (key, reference) in references {
             let cluster = clusters.acquire(&reference, ClusterUse::Tcp, view);
             self.references

@@ -10,6 +10,7 @@ use torii_ir::{
 use torii_mesh::{GatewayGroupView, IndexedRoute, ListenerPolicies};
 use torii_resource::tags::Tags;
 
+use crate::gateway::attached_rules::AttachedRules;
 use crate::gateway::clusters::{ClusterCache, ClusterUse};
 use crate::gateway::diff::difference;
 use crate::kuma::backend::BackendPosition;
@@ -36,6 +37,18 @@ pub(super) struct Context<'c> {
     pub(super) changed_clusters: &'c BTreeSet<Arc<str>>,
 }
 
+impl<'c> Context<'c> {
+    /// Returns the inputs for translating the routes of `host`.
+    pub(super) fn for_routes(self, host: &Host<'c>) -> RouteContext<'c> {
+        RouteContext {
+            table: self.table,
+            listener: host.listener,
+            upstreams: &self.view.upstreams,
+            secure: self.secure,
+        }
+    }
+}
+
 /// The cached state of one virtual host of a listener.
 #[derive(Debug)]
 pub(super) struct CachedVirtualHost {
@@ -49,6 +62,8 @@ pub(super) struct CachedVirtualHost {
     misdirected: bool,
     /// The route resources by name.
     routes: BTreeMap<Arc<str>, AttachedRoute>,
+    /// The rules of MeshHTTPRoutes.
+    rules: AttachedRules,
     /// The most recently translated traffic policy, for the next route to share.
     traffic: Arc<ir::TrafficPolicy>,
     /// Warnings about shadowed matches and redirect loops.
@@ -101,6 +116,7 @@ impl CachedVirtualHost {
             secure: context.secure,
             misdirected: host.misdirected,
             routes: BTreeMap::new(),
+            rules: AttachedRules::default(),
             traffic: Arc::default(),
             notes: Vec::new(),
         }
@@ -129,10 +145,11 @@ impl CachedVirtualHost {
         clusters: &mut ClusterCache,
     ) -> bool {
         let changes = self.changed_routes(host, context.changed_clusters);
-        if changes.is_empty() {
+        let mut added = Vec::new();
+        let removed = (self.rules).update((host, context), clusters, &mut self.traffic, &mut added);
+        if changes.is_empty() && added.is_empty() && removed.is_empty() {
             return false;
         }
-        let mut added = Vec::new();
         for (name, route) in &changes {
             if let Some(attached) = self.routes.remove(name) {
                 attached.release_clusters(clusters);
@@ -142,8 +159,9 @@ impl CachedVirtualHost {
             }
         }
         let node = Arc::make_mut(&mut self.host);
-        node.routes
-            .retain(|route| !changes.contains_key(&route.id.resource.name));
+        node.routes.retain(|route| {
+            !changes.contains_key(&route.id.resource.name) && !removed.contains(&route.id)
+        });
         insert_sorted(&mut node.routes, added);
         let has_routes = !node.routes.is_empty();
         node.fallback = (!has_routes).then_some(Fallback::NotFound);
@@ -189,15 +207,13 @@ impl CachedVirtualHost {
         context: Context<'_>,
         clusters: &mut ClusterCache,
     ) -> Vec<ir::Route> {
-        let route_context = RouteContext {
-            table: context.table,
-            listener: host.listener,
-            upstreams: &context.view.upstreams,
-            secure: context.secure,
-        };
         let mut report = Diagnostics::default();
-        let (routes, references) =
-            route::translate(route, route_context, &mut self.traffic, &mut report);
+        let (routes, references) = route::translate(
+            route,
+            context.for_routes(host),
+            &mut self.traffic,
+            &mut report,
+        );
         let cluster_refs = references.iter().map(|reference| {
             (
                 clusters.acquire(reference, ClusterUse::Http, context.view),
@@ -217,6 +233,7 @@ impl CachedVirtualHost {
 
     /// Releases all cluster references.
     pub(super) fn release_clusters(self, clusters: &mut ClusterCache) {
+        self.rules.release_clusters(clusters);
         for attached in self.routes.into_values() {
             attached.release_clusters(clusters);
         }
@@ -228,6 +245,7 @@ impl CachedVirtualHost {
             report.extend_errors(&attached.errors);
             report.extend_notes(&attached.notes);
         }
+        self.rules.report(report);
         report.extend_notes(&self.notes);
     }
 
@@ -238,6 +256,7 @@ impl CachedVirtualHost {
         clusters: &ClusterCache,
         report: &mut Diagnostics,
     ) {
+        self.rules.report_unusable(table, clusters, report);
         for attached in self.routes.values() {
             let location = DiagnosticLocation {
                 xds_name: table,

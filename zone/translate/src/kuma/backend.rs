@@ -23,7 +23,7 @@ pub(crate) struct ClusterRef<'a> {
     pub(crate) position: BackendPosition,
 }
 
-/// The position of a backend in a MeshGatewayRoute.
+/// The position of a backend in its route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BackendPosition {
     /// Rule index and backend index.
@@ -32,6 +32,12 @@ pub(crate) enum BackendPosition {
     Mirror(usize, usize),
     /// Rule index and backend index in a TCP route.
     Tcp(usize, usize),
+    /// Item, rule and backend index in a MeshHTTPRoute.
+    RuleHttp(usize, usize, usize),
+    /// Item, rule and filter index in a MeshHTTPRoute.
+    RuleMirror(usize, usize, usize),
+    /// Item and backend index in a MeshTCPRoute.
+    RuleTcp(usize, usize),
 }
 
 impl BackendPosition {
@@ -41,6 +47,13 @@ impl BackendPosition {
             Self::Http(rule, n) => format!("conf.http.rules[{rule}].backends[{n}]"),
             Self::Mirror(rule, n) => format!("conf.http.rules[{rule}].filters[{n}].mirror.backend"),
             Self::Tcp(rule, n) => format!("conf.tcp.rules[{rule}].backends[{n}]"),
+            Self::RuleHttp(item, rule, n) => {
+                format!("spec.to[{item}].rules[{rule}].default.backendRefs[{n}]")
+            }
+            Self::RuleMirror(item, rule, n) => format!(
+                "spec.to[{item}].rules[{rule}].default.filters[{n}].requestMirror.backendRef"
+            ),
+            Self::RuleTcp(item, n) => format!("spec.to[{item}].rules[0].default.backendRefs[{n}]"),
         }
     }
 
@@ -54,9 +67,13 @@ impl BackendPosition {
         report: &mut Diagnostics,
     ) {
         let (outcome, severity) = match self {
-            Self::Tcp(..) => ("connections sent to it are closed", Severity::Error),
-            Self::Http(..) => ("requests sent to it fail with 503", Severity::Error),
-            Self::Mirror(..) => (
+            Self::Tcp(..) | Self::RuleTcp(..) => {
+                ("connections sent to it are closed", Severity::Error)
+            }
+            Self::Http(..) | Self::RuleHttp(..) => {
+                ("requests sent to it fail with 503", Severity::Error)
+            }
+            Self::Mirror(..) | Self::RuleMirror(..) => (
                 "mirrored requests are dropped, but the original requests are not affected",
                 Severity::Warning,
             ),
@@ -81,7 +98,10 @@ impl BackendPosition {
             }
         };
         let reason = format!("service '{service}': {cause}; {outcome}");
-        let field = self.field() + ".destination";
+        let field = match self {
+            Self::Http(..) | Self::Mirror(..) | Self::Tcp(..) => self.field() + ".destination",
+            _ => self.field(),
+        };
         report.note_in((category, severity), location, field, reason);
     }
 }

@@ -6,15 +6,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, SecretName};
-use torii_mesh::{GatewayGroupView, MissingSecretPolicy, SecretData};
+use torii_mesh::{GatewayGroupView, ListenerView, MissingSecretPolicy, SecretData};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_proto::torii::status::v1::Severity;
-use torii_resource::hostname;
+use torii_resource::{ResourceKey, hostname};
 
 use crate::kuma::listener::{ListenerGroup, ListenerPort};
 use crate::last_known_good;
+use crate::targetref::gateway_routes;
+use crate::targetref::listener_rules::gateway_items;
 use crate::tls::{CertificateSource, ServerCertificate, covers_hostname, secret_name};
 
 /// A certificate that Envoy accepts.
@@ -184,15 +186,8 @@ pub(crate) fn check_routes(
         serving.is_some_and(|serving| serving.hostname == group.hostname)
     };
     let (mut any_covered, mut any_uncovered) = (false, false);
-    for route in group
-        .listeners
-        .iter()
-        .flat_map(|(_, listener)| &listener.routes)
-    {
-        let names = route
-            .served()
-            .http()
-            .map_or(&[][..], |http| &http.hostnames);
+    let listeners = group.listeners.iter();
+    for (resource, item, names) in listeners.flat_map(|(_, listener)| route_hostnames(listener)) {
         any_covered |= names.is_empty();
         for (index, name) in names.iter().enumerate() {
             let name = hostname::normalize(name).filter(is_served_here);
@@ -203,7 +198,7 @@ pub(crate) fn check_routes(
             any_uncovered = true;
             let location = DiagnosticLocation {
                 xds_name: &port.name,
-                resource: &route.key,
+                resource,
             };
             let reason = format!(
                 "no certificate on port {} matches {name}, so clients will reject the connection: add the hostname to the certificate, or add a listener for it",
@@ -212,12 +207,36 @@ pub(crate) fn check_routes(
             report.note_as(
                 Severity::Error,
                 location,
-                format!("conf.http.hostnames[{index}]"),
+                match item {
+                    Some(item) => format!("spec.to[{item}].hostnames[{index}]"),
+                    None => format!("conf.http.hostnames[{index}]"),
+                },
                 reason,
             );
         }
     }
     any_covered || !any_uncovered
+}
+
+/// Returns the hostnames of each route that a listener serves, with the route and, for a
+/// MeshHTTPRoute, the index of the item.
+fn route_hostnames(listener: &ListenerView) -> Vec<(&ResourceKey, Option<usize>, &[String])> {
+    if gateway_routes::strongest_item(listener).is_some() {
+        let routes = listener.target_ref_routes.iter();
+        let items = routes.flat_map(|route| {
+            gateway_items(route).map(|(index, item)| (&route.key, Some(index), &*item.hostnames))
+        });
+        return items.collect();
+    }
+    let routes = listener.routes.iter().map(|route| {
+        let http = route.served().http();
+        (
+            &route.key,
+            None,
+            http.map_or(&[][..], |http| &http.hostnames),
+        )
+    });
+    routes.collect()
 }
 
 /// Returns the certificate data sources of a listener.

@@ -18,6 +18,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::r
 use torii_resource::http_match;
 use torii_resource::kinds::MeshGatewayRoute;
 use torii_resource::tags::Tags;
+use torii_resource::targetref::TargetRefPolicy;
 
 use crate::kuma::backend::{self, BackendPosition, ClusterRef};
 use crate::kuma::filter::{FieldError, Filters, Mirror};
@@ -102,7 +103,7 @@ pub(crate) fn translate<'a>(
                 mirror,
                 host,
             } => {
-                let policy = traffic_policy(&backends, context, report);
+                let policy = traffic_policy(&backends, &[], context, report);
                 if **traffic != policy {
                     *traffic = Arc::new(policy);
                 }
@@ -151,7 +152,7 @@ pub(crate) fn translate<'a>(
                     r#match: j,
                 },
                 source: resource.field(match_field(i, j)),
-                created: route.served().created,
+                tie_break: ir::TieBreak::Age(route.served().created),
                 rewrite: parsed
                     .rewrite
                     .map(|rewrite| path_rewrite(rewrite, &matcher.path)),
@@ -163,8 +164,10 @@ pub(crate) fn translate<'a>(
     (routes, references)
 }
 
-fn traffic_policy(
+/// Returns the policies of a rule. `routes` are the MeshHTTPRoutes that it was merged from.
+pub(crate) fn traffic_policy(
     backends: &[(&Tags, u32)],
+    routes: &[Arc<TargetRefPolicy>],
     context: RouteContext<'_>,
     report: &mut Diagnostics,
 ) -> ir::TrafficPolicy {
@@ -179,7 +182,7 @@ fn traffic_policy(
     let zone_failover = context.upstreams.prefers_local_zone();
     policies::route(
         &context.listener.policies,
-        &[],
+        routes,
         &targets,
         zone_failover,
         context.table,

@@ -9,6 +9,8 @@ use torii_resource::kinds::MeshGatewayRoute;
 use crate::kuma::backend::{self, BackendPosition, ClusterRef};
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::policies;
+use crate::targetref::backend::weighted;
+use crate::targetref::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
 /// Translates the routes of a listener group. Returns `None` if no backend receives traffic. Also
@@ -18,11 +20,24 @@ use crate::upstream::name;
 /// skipped (choices §1).
 pub(crate) fn translate<'a>(
     group: &ListenerGroup<'a>,
+    policy_routes: &'a GatewayRoutes,
     upstreams: &UpstreamView,
     report: &mut Diagnostics,
 ) -> (Option<ir::TcpRoute>, Vec<(&'a ResourceKey, ClusterRef<'a>)>) {
     let (mut backends, mut destinations, mut references) = (Vec::new(), Vec::new(), Vec::new());
     for (_, listener) in &group.listeners {
+        if let Some(configured) = policy_routes.tcp(listener.index) {
+            for (backend, weight) in weighted(configured) {
+                let at = (&*group.routes, *listener);
+                let (target, reference) = backend.gateway_target(at, upstreams, report);
+                backends.push((backend.source(), target, weight));
+                if let Some(reference) = reference {
+                    destinations.push((reference.destination, &*listener.policies));
+                    references.push((&backend.policy.key, reference));
+                }
+            }
+            continue;
+        }
         for route in &listener.routes {
             let resource = ResourceRef::from_key::<MeshGatewayRoute>(&route.key);
             let mut route_references = Vec::new();

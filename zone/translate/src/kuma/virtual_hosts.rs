@@ -17,6 +17,7 @@ use torii_mesh::{IndexedRoute, ListenerView};
 use torii_resource::hostname;
 
 use crate::kuma::listener::ListenerGroup;
+use crate::targetref::listener_rules::HostRule;
 
 /// Routes sorted by name, without duplicates.
 type Routes = Vec<Arc<IndexedRoute>>;
@@ -38,6 +39,8 @@ pub(crate) struct Host<'a> {
     pub(crate) listener: &'a ListenerView,
     /// Sorted by name, without duplicates.
     pub(crate) routes: Vec<&'a Arc<IndexedRoute>>,
+    /// The rules of MeshHTTPRoutes, sorted by key. Empty if there are `routes`.
+    pub(crate) rules: Vec<&'a Arc<HostRule>>,
     /// Whether the hostname belongs to another listener, which clients select by SNI.
     pub(crate) misdirected: bool,
 }
@@ -114,6 +117,7 @@ pub(crate) fn hosts<'a>(
             hostname: hostname.to_owned(),
             listener: draft.listener,
             routes,
+            rules: Vec::new(),
             misdirected,
         }
     });
@@ -122,7 +126,7 @@ pub(crate) fn hosts<'a>(
 
 /// Returns the served hostname that SNI matching selects for `hostname`: an exact match, or else
 /// the most specific wildcard.
-fn match_sni<'s>(hostname: &str, served: &BTreeSet<&'s str>) -> Option<&'s str> {
+pub(crate) fn match_sni<'s>(hostname: &str, served: &BTreeSet<&'s str>) -> Option<&'s str> {
     let mut rest = hostname.strip_prefix("*.").unwrap_or(hostname);
     let mut found = served.get(hostname);
     while found.is_none()

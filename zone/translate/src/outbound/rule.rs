@@ -1,8 +1,8 @@
 //! Translates the HTTP rules of a TrafficRoute (policies §4.9).
 
 use torii_ir::{
-    HeaderEdits, OutboundHostRewrite, OutboundPathRewrite, OutboundRule, Source, StringMatch,
-    header,
+    HeaderEdits, HeaderMatch, OutboundHostRewrite, OutboundPathRewrite, OutboundRule, Source,
+    StringMatch, header,
 };
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Http;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::StringMatcher;
@@ -40,13 +40,18 @@ pub(super) fn translate(spec: &Http, source: Source) -> Result<OutboundRule, (St
     let mut headers = Vec::new();
     for (name, matcher) in criteria.headers {
         let value = string_match(&format!("match.headers[{name:?}]"), Some(matcher))?;
-        headers.extend(value.map(|value| (name, value)));
+        headers.extend(value.map(|value| HeaderMatch {
+            name,
+            value: value.into(),
+        }));
     }
     Ok(OutboundRule {
         source,
         path,
         method,
         headers,
+        query: Vec::new(),
+        redirect: None,
         path_rewrite,
         host_rewrite,
         request: header_edits(modify.request_headers.unwrap_or_default()),

@@ -3,13 +3,16 @@
 
 use std::sync::Arc;
 
-use torii_ir::{Balancer, DiagnosticLocation, Diagnostics, OutboundRule, ResourceRef};
+use torii_ir::{
+    Balancer, DiagnosticLocation, Diagnostics, OutboundRule, Percentage, ResourceRef, TrafficPolicy,
+};
 use torii_mesh::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Split;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::TrafficRoute;
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
+use torii_resource::targetref::TargetRefPolicy;
 
 use crate::outbound::model::ServedOutbound;
 use crate::outbound::rule;
@@ -19,19 +22,38 @@ use crate::upstream::name;
 /// Distinguishes the name of a service's cluster for pod addresses. Not a valid tag, so that no
 /// subset has the same name.
 const POD_VARIANT: &str = "pod address";
-const NO_WEIGHT: &str = "at least one destination must have a weight greater than 0";
+pub(super) const NO_WEIGHT: &str = "at least one destination must have a weight greater than 0";
 
 /// The routing rules and destinations of an outbound.
 #[derive(Debug)]
 pub struct OutboundTarget<'a> {
-    /// The TrafficRoute that applies, if any.
+    /// The TrafficRoute or MeshTCPRoute that sets the default destinations, if any.
     pub route: Option<&'a ResourceKey>,
-    /// HTTP rules in order, each with its destinations. The first match wins.
-    pub rules: Vec<(OutboundRule, Vec<WeightedDestination>)>,
+    /// HTTP rules in order. The first match wins.
+    pub rules: Vec<TargetRule>,
     /// Destinations of traffic that matches no rule.
     pub default_destinations: Vec<WeightedDestination>,
     /// Load balancing policy. `None` means round robin.
     pub balancer: Option<Balancer>,
+    /// Whether a MeshTCPRoute applies, so that even HTTP destinations are proxied as TCP.
+    pub tcp_only: bool,
+    /// Services that are not destinations, but whose protocols decided which rules apply.
+    pub consulted: Vec<String>,
+}
+
+/// An HTTP rule and where it sends requests.
+#[derive(Clone, Debug)]
+pub struct TargetRule {
+    /// The conditions and the changes to the request.
+    pub rule: OutboundRule,
+    /// Empty if and only if the rule redirects.
+    pub destinations: Vec<WeightedDestination>,
+    /// Receivers of copies of the requests, each with its share of them.
+    pub mirrors: Vec<(WeightedDestination, Percentage)>,
+    /// The MeshHTTPRoutes that the rule was merged from. Empty for a TrafficRoute.
+    pub routes: Vec<Arc<TargetRefPolicy>>,
+    /// The timeouts and retries of this rule. `None` if it has those of the outbound.
+    pub traffic: Option<TrafficPolicy>,
 }
 
 /// A destination and its relative weight.
@@ -57,6 +79,18 @@ impl WeightedDestination {
 }
 
 impl<'a> OutboundTarget<'a> {
+    /// Creates the target that sends all traffic to the outbound's own service.
+    pub(super) fn direct(outbound: ServedOutbound<'_>) -> Self {
+        Self {
+            route: None,
+            rules: Vec::new(),
+            default_destinations: vec![weighted_destination(outbound.tags.clone(), 1)],
+            balancer: None,
+            tcp_only: false,
+            consulted: Vec::new(),
+        }
+    }
+
     /// Resolves the target of an outbound. Without a TrafficRoute, traffic goes to the outbound's
     /// own service, as in Kuma 2.6 and later.
     ///
@@ -71,9 +105,7 @@ impl<'a> OutboundTarget<'a> {
         else {
             return Some(Self {
                 route: route.map(|route| &route.key),
-                rules: Vec::new(),
-                default_destinations: vec![weighted_destination(outbound.tags.clone(), 1)],
-                balancer: None,
+                ..Self::direct(outbound)
             });
         };
         let location = DiagnosticLocation {
@@ -90,7 +122,13 @@ impl<'a> OutboundTarget<'a> {
                 Ok(_) if destinations.is_empty() => {
                     report.error(location, format!("{path}.split"), NO_WEIGHT)
                 }
-                Ok(rule) => rules.push((rule, destinations)),
+                Ok(rule) => rules.push(TargetRule {
+                    rule,
+                    destinations,
+                    mirrors: Vec::new(),
+                    routes: Vec::new(),
+                    traffic: None,
+                }),
             }
         }
         let default_destinations =
@@ -107,6 +145,8 @@ impl<'a> OutboundTarget<'a> {
                 .load_balancer
                 .as_ref()
                 .and_then(load_balancer::translate),
+            tcp_only: false,
+            consulted: Vec::new(),
         })
     }
 
@@ -114,7 +154,7 @@ impl<'a> OutboundTarget<'a> {
     /// application chose that pod, so a split between subsets must not choose another.
     pub(super) fn pin_to_pod(&mut self, outbound: ServedOutbound<'_>, protocol: Protocol) {
         let variant = Tags::from([(POD_VARIANT.to_owned(), protocol.as_str().to_owned())]);
-        let rules = self.rules.iter_mut().map(|(_, destinations)| destinations);
+        let rules = self.rules.iter_mut().map(|rule| &mut rule.destinations);
         for destinations in rules.chain([&mut self.default_destinations]) {
             let own = destinations.extract_if(.., |destination| {
                 destination.mesh.is_none() && destination.service() == outbound.service
@@ -130,9 +170,17 @@ impl<'a> OutboundTarget<'a> {
         }
     }
 
-    /// Returns all destinations, possibly with duplicates.
+    /// Returns whether `.` and `..` are resolved in a path before the rules are matched.
+    pub fn normalizes_path(&self) -> bool {
+        self.rules.iter().any(|rule| !rule.routes.is_empty())
+    }
+
+    /// Returns all destinations, including those of mirrors, possibly with duplicates.
     pub fn destinations(&self) -> impl Iterator<Item = &WeightedDestination> {
-        let rules = self.rules.iter().flat_map(|(_, destinations)| destinations);
+        let rules = self.rules.iter().flat_map(|rule| {
+            let mirrors = rule.mirrors.iter().map(|(destination, _)| destination);
+            rule.destinations.iter().chain(mirrors)
+        });
         self.default_destinations.iter().chain(rules)
     }
 }
@@ -157,7 +205,7 @@ fn resolve_tags(destination: &Tags, outbound: &Tags) -> Tags {
     tags
 }
 
-fn weighted_destination(mut tags: Tags, weight: u32) -> WeightedDestination {
+pub(super) fn weighted_destination(mut tags: Tags, weight: u32) -> WeightedDestination {
     let service = tags.get(SERVICE).cloned().unwrap_or_default();
     let mut cluster = name::cluster(&service, &tags, &Tags::new());
     let mesh = tags.remove(MESH);

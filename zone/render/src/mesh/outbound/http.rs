@@ -1,17 +1,19 @@
 //! Renders the HTTP connection manager of an outbound, with inline routes (mesh-traffic §2.3,
 //! policies §4.9).
 
-use torii_ir::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
+use torii_ir::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, Sourced, StringMatch};
 use torii_mesh::Protocol;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
-use torii_proto::envoy::config::core::v3::HttpProtocolOptions;
-use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
+use torii_proto::envoy::config::core::v3::{HttpProtocolOptions, RuntimeFractionalPercent};
+use torii_proto::envoy::config::route::v3::redirect_action::PathRewriteSpecifier;
 use torii_proto::envoy::config::route::v3::route::Action;
-use torii_proto::envoy::config::route::v3::route_action::{ClusterSpecifier, HostRewriteSpecifier};
+use torii_proto::envoy::config::route::v3::route_action::{
+    ClusterSpecifier, HostRewriteSpecifier, RequestMirrorPolicy,
+};
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::weighted_cluster::ClusterWeight;
 use torii_proto::envoy::config::route::v3::{
-    HeaderMatcher, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, WeightedCluster,
+    RedirectAction, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, WeightedCluster,
 };
 use torii_proto::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
@@ -23,17 +25,16 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
     HttpConnectionManager, HttpFilter,
 };
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
-use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use torii_proto::envoy::r#type::matcher::v3::{RegexMatchAndSubstitute, StringMatcher};
+use torii_proto::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 use torii_translate::outbound::ServedOutbound;
-use torii_translate::outbound::{OutboundTarget, WeightedDestination};
+use torii_translate::outbound::{OutboundTarget, TargetRule, WeightedDestination};
 
-use crate::gateway::route_match;
+use crate::gateway::{redirect, route_match};
 use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
 use crate::mesh::inbound::source;
 use crate::mesh::outbound::listener::OutboundSettings;
 use crate::policy::{access_log, rate_limit, retry, tracing};
-use crate::{header, stats, unsent, wire};
+use crate::{fractional_percent, header, stats, unsent, wire};
 
 /// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1).
 pub(crate) fn manager(
@@ -48,6 +49,10 @@ pub(crate) fn manager(
             max_headers_count: wire::uint32(MAX_HEADER_COUNT),
             ..HttpProtocolOptions::default()
         }),
+        // Kuma matches the rules of a MeshHTTPRoute against the normalized path.
+        normalize_path: target
+            .normalizes_path()
+            .then_some(BoolValue { value: true }),
         max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         http_protocol_options: Some(http1_options(address_as_host(outbound.address))),
         access_log: settings.log.iter().map(access_log::logger).collect(),
@@ -92,8 +97,7 @@ fn routes(
     settings: &OutboundSettings<'_>,
 ) -> RouteConfiguration {
     let rules = target.rules.iter();
-    let rules =
-        rules.map(|(rule, destinations)| rule_route(rule, route_action(destinations, settings)));
+    let rules = rules.map(|rule| rule_route(rule, settings));
     let catch_all = Route {
         r#match: Some(match_all()),
         action: Some(Action::Route(route_action(
@@ -170,7 +174,60 @@ fn route_action(
     }
 }
 
-fn rule_route(rule: &OutboundRule, mut action: RouteAction) -> Route {
+fn rule_route(target: &TargetRule, settings: &OutboundSettings<'_>) -> Route {
+    let rule = &target.rule;
+    let action = match &rule.redirect {
+        Some(spec) => Action::Redirect(RedirectAction {
+            path_rewrite_specifier: rule.path_rewrite.as_ref().map(|rewrite| match rewrite {
+                OutboundPathRewrite::Prefix(prefix) => {
+                    PathRewriteSpecifier::PrefixRewrite(prefix.clone())
+                }
+                OutboundPathRewrite::Regex {
+                    pattern,
+                    substitution,
+                } => PathRewriteSpecifier::RegexRewrite(replacement(pattern, substitution)),
+            }),
+            ..redirect::action(spec)
+        }),
+        None => Action::Route(rule_action(target, settings)),
+    };
+    Route {
+        r#match: Some(rule_match(rule)),
+        request_headers_to_add: header::options(&rule.request.values),
+        request_headers_to_remove: rule.request.remove.clone(),
+        response_headers_to_add: header::options(&rule.response.values),
+        response_headers_to_remove: rule.response.remove.clone(),
+        action: Some(action),
+        ..Route::default()
+    }
+}
+
+fn rule_action(target: &TargetRule, settings: &OutboundSettings<'_>) -> RouteAction {
+    let rule = &target.rule;
+    let mut action = route_action(&target.destinations, settings);
+    if let Some(traffic) = &target.traffic {
+        let duration = |time: &Option<Sourced<_>>| Some(wire::duration(time.as_ref()?.value));
+        action.timeout = duration(&traffic.request_timeout).or(action.timeout);
+        action.idle_timeout = duration(&traffic.stream_idle_timeout).or(action.idle_timeout);
+        // An empty policy overrides the virtual host's policy and disables retries.
+        action.retry_policy = Some(
+            traffic
+                .retry
+                .as_ref()
+                .map(retry::policy)
+                .unwrap_or_default(),
+        );
+    }
+    let mirrors = target.mirrors.iter();
+    let mirrors = mirrors.map(|(destination, share)| RequestMirrorPolicy {
+        cluster: destination.cluster.to_string(),
+        runtime_fraction: Some(RuntimeFractionalPercent {
+            default_value: Some(fractional_percent::from_percentage(*share)),
+            ..RuntimeFractionalPercent::default()
+        }),
+        ..RequestMirrorPolicy::default()
+    });
+    action.request_mirror_policies = mirrors.collect();
     match &rule.path_rewrite {
         Some(OutboundPathRewrite::Prefix(prefix)) => action.prefix_rewrite.clone_from(prefix),
         Some(OutboundPathRewrite::Regex {
@@ -192,15 +249,7 @@ fn rule_route(rule: &OutboundRule, mut action: RouteAction) -> Route {
             } => HostRewriteSpecifier::HostRewritePathRegex(replacement(pattern, substitution)),
         });
     }
-    Route {
-        r#match: Some(rule_match(rule)),
-        request_headers_to_add: header::options(&rule.request.values),
-        request_headers_to_remove: rule.request.remove.clone(),
-        response_headers_to_add: header::options(&rule.response.values),
-        response_headers_to_remove: rule.response.remove.clone(),
-        action: Some(Action::Route(action)),
-        ..Route::default()
-    }
+    action
 }
 
 fn rule_match(rule: &OutboundRule) -> RouteMatch {
@@ -210,35 +259,16 @@ fn rule_match(rule: &OutboundRule) -> RouteMatch {
         Some(StringMatch::Exact(path)) => PathSpecifier::Path(path.clone()),
         Some(StringMatch::Regex(pattern)) => PathSpecifier::SafeRegex(route_match::regex(pattern)),
     };
-    let method = rule.method.iter().map(|method| (":method", method));
-    let headers = rule
-        .headers
-        .iter()
-        .map(|(name, value)| (name.as_str(), value));
+    let method = rule.method.iter();
+    let method =
+        method.map(|method| route_match::header_matcher(":method", &method.clone().into()));
+    let headers = rule.headers.iter();
+    let headers = headers.map(|header| route_match::header_matcher(&header.name, &header.value));
     RouteMatch {
         path_specifier: Some(path),
-        headers: method
-            .chain(headers)
-            .map(|(name, value)| header_matcher(name, value))
-            .collect(),
+        headers: method.chain(headers).collect(),
+        query_parameters: route_match::query_matchers(&rule.query),
         ..RouteMatch::default()
-    }
-}
-
-fn header_matcher(name: &str, value: &StringMatch) -> HeaderMatcher {
-    let pattern = match value {
-        StringMatch::Prefix(text) => MatchPattern::Prefix(text.clone()),
-        StringMatch::Exact(text) => MatchPattern::Exact(text.clone()),
-        StringMatch::Regex(pattern) => MatchPattern::SafeRegex(route_match::regex(pattern)),
-    };
-    let matcher = StringMatcher {
-        match_pattern: Some(pattern),
-        ..StringMatcher::default()
-    };
-    HeaderMatcher {
-        name: name.to_owned(),
-        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(matcher)),
-        ..HeaderMatcher::default()
     }
 }
 

@@ -253,8 +253,11 @@ impl<'a> OutboundParams<'a> {
             return;
         };
         let services = target.destinations().map(WeightedDestination::service);
+        let services = services.chain(target.consulted.iter().map(String::as_str));
         rendered.services = services.map(Arc::from).collect();
         let protocol = self.resolver.protocol(&target);
+        // Even behind a TCP listener, because other outbounds may share the clusters.
+        let http = self.resolver.upstream_protocol(&target).is_http();
         let (mut external, mut zone_failover) = (false, false);
         for weighted in target.destinations() {
             let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
@@ -271,7 +274,7 @@ impl<'a> OutboundParams<'a> {
                 name: &weighted.cluster,
                 destination: &weighted.destination,
                 info,
-                http: protocol.is_http(),
+                http,
                 policy_source,
             };
             if weighted.pod_protocol.is_some() {

@@ -1,0 +1,246 @@
+//! Applies MeshHTTPRoutes and MeshTCPRoutes to an outbound, and decides when they replace its
+//! TrafficRoute.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_mesh::{Protocol, UpstreamView};
+use torii_proto::torii::status::v1::Category;
+use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute, TrafficRoute};
+use torii_resource::policy::Policy;
+use torii_resource::tags::{MESH, Tags};
+use torii_resource::targetref::{Layer, MatchedPolicies, TargetKind, TargetRefPolicy};
+use torii_resource::{JsonKind as _, defaults};
+
+use crate::outbound::model::ServedOutbound;
+use crate::outbound::route_rule;
+use crate::outbound::target::{
+    NO_WEIGHT, OutboundTarget, TargetRule, WeightedDestination, weighted_destination,
+};
+use crate::targetref::backend::RouteBackend;
+use crate::targetref::http_rule::{self, MergedRule, RuleOrigin};
+use crate::targetref::tcp_route;
+use crate::upstream::backend::ServiceInfo;
+use crate::upstream::name;
+
+/// The routes of one outbound of a sidecar.
+pub(super) struct OutboundRoutes<'a, 'o> {
+    /// The policies that select the sidecar.
+    pub(super) matched: &'a MatchedPolicies,
+    pub(super) upstreams: &'a UpstreamView,
+    pub(super) outbound: ServedOutbound<'o>,
+}
+
+impl<'a> OutboundRoutes<'a, '_> {
+    /// Resolves the target of the outbound. Returns `None` if it has no usable destination.
+    ///
+    /// As in Kuma, MeshHTTPRoutes apply only to HTTP services and then hide MeshTCPRoutes. A sidecar
+    /// with a MeshHTTPRoute for any service ignores TrafficRoutes for all HTTP services, and one with
+    /// a MeshTCPRoute ignores them for all other services.
+    pub(super) fn resolve(
+        &self,
+        traffic_route: Option<&'a Policy<TrafficRoute>>,
+        report: &mut Diagnostics,
+    ) -> Option<OutboundTarget<'a>> {
+        let (matched, outbound) = (self.matched, self.outbound);
+        let http_routes = matched.of_kind::<MeshHTTPRoute>();
+        let tcp_routes = matched.of_kind::<MeshTCPRoute>();
+        if http_routes.is_empty() && tcp_routes.is_empty() {
+            return OutboundTarget::resolve(traffic_route, outbound, report);
+        }
+        let is_http = match outbound.pod {
+            Some(pod) => Some(pod.protocol.is_http()),
+            None => self.is_http(outbound.tags),
+        };
+        let destination = self.upstreams.destination(outbound.tags);
+        let mut http = matched.to_layers(MeshHTTPRoute::DESCRIPTOR.name, destination, &[]);
+        let tcp = matched.to_layers(MeshTCPRoute::DESCRIPTOR.name, destination, &[]);
+        if is_http == Some(false) {
+            for layer in http.drain(..) {
+                self.report_not_http(layer, report);
+            }
+        }
+        let same_protocol = match is_http {
+            Some(true) => http_routes,
+            _ => tcp_routes,
+        };
+        let applied = http.last().or(tcp.last()).map(|layer| layer.policy);
+        let replacement =
+            applied.or_else(|| same_protocol.iter().rfind(|route| has_service(route)));
+        let mut target = if !http.is_empty() {
+            self.http_target(&http, report)
+        } else if let Some(layer) = tcp.last() {
+            self.tcp_target(*layer, report)
+        } else if replacement.is_some() {
+            OutboundTarget::direct(outbound)
+        } else {
+            OutboundTarget::resolve(traffic_route, outbound, report)?
+        };
+        if let Some((old, new)) = traffic_route.zip(replacement) {
+            self.report_replaced(old, new, report);
+        }
+        target.consulted.push(outbound.service.to_owned());
+        Some(target)
+    }
+
+    /// Returns whether a destination serves HTTP, or `None` if it never had an endpoint.
+    fn is_http(&self, destination: &Tags) -> Option<bool> {
+        if destination.contains_key(MESH) {
+            return Some(false);
+        }
+        if let Some(port) = self.upstreams.catalog.get(name::service(destination)?) {
+            return Some(port.protocol.is_http());
+        }
+        let protocols = ServiceInfo::lookup(self.upstreams, destination).protocols(destination);
+        (!protocols.is_empty()).then(|| Protocol::common(protocols).is_some_and(Protocol::is_http))
+    }
+
+    fn http_target(&self, layers: &[Layer<'a>], report: &mut Diagnostics) -> OutboundTarget<'a> {
+        let listener = self.outbound.listener_name();
+        // Both are ordered from strongest to weakest.
+        let (mut keys, mut origins) = (Vec::new(), BTreeMap::<_, Vec<RuleOrigin>>::new());
+        for layer in layers.iter().rev() {
+            let item = (layer.policy, layer.item.index);
+            for (key, origin) in http_rule::valid_rules(item, false, &listener, report) {
+                if !origins.contains_key(&key) {
+                    keys.push(key.clone());
+                }
+                origins.entry(key).or_default().push(origin);
+            }
+        }
+        let mut target = OutboundTarget::direct(self.outbound);
+        let mut rules = Vec::new();
+        for key in keys {
+            let Some(merged) = MergedRule::new(&origins[&key], self.upstreams) else {
+                continue;
+            };
+            let mut usable = |backend| self.http_backend(backend, &mut target.consulted, report);
+            let (mut destinations, mut mirrors) = (Vec::new(), Vec::new());
+            if merged.filters.redirect.is_none() {
+                let backends = merged.backends.iter().filter(|backend| backend.weight > 0);
+                destinations.extend(backends.filter_map(&mut usable));
+                let all = merged.filters.mirrors.iter();
+                mirrors.extend(all.filter_map(|(mirror, share)| Some((usable(mirror)?, *share))));
+                if merged.backends.is_empty() {
+                    destinations.clone_from(&target.default_destinations);
+                } else if destinations.is_empty() {
+                    continue;
+                }
+            }
+            rules.extend(route_rule::translate(&merged).map(|(rank, rule)| {
+                let rule = TargetRule {
+                    rule,
+                    destinations: destinations.clone(),
+                    mirrors: mirrors.clone(),
+                    routes: merged.routes.clone(),
+                    traffic: None,
+                };
+                (rank, rule)
+            }));
+        }
+        rules.sort_by_key(|(rank, _)| *rank);
+        target.rules = rules.into_iter().map(|(_, rule)| rule).collect();
+        target
+    }
+
+    /// Returns the destination of a backend, or reports why it gets no requests. Kuma gives its
+    /// share to the other backends, and skips a rule that has none left.
+    fn http_backend(
+        &self,
+        backend: &RouteBackend,
+        consulted: &mut Vec<String>,
+        report: &mut Diagnostics,
+    ) -> Option<WeightedDestination> {
+        let (category, cause) = match &backend.destination {
+            Err(cause) => (Category::Endpoints, cause.clone()),
+            Ok(tags) => {
+                let service = name::service(tags).unwrap_or_default();
+                let problem = match self.is_http(tags) {
+                    Some(false) => (Category::Configuration, NOT_HTTP),
+                    None => (Category::Endpoints, "has no instances"),
+                    Some(true) => return Some(weighted_destination(tags.clone(), backend.weight)),
+                };
+                consulted.push(service.to_owned());
+                (problem.0, format!("service '{service}' {}", problem.1))
+            }
+        };
+        let reason =
+            format!("{cause}; the backend is skipped, as is a rule without other backends");
+        backend.report(category, &self.outbound.listener_name(), reason, report);
+        None
+    }
+
+    /// Connections stay with the outbound's own service if the rule is invalid or has no usable
+    /// backend.
+    fn tcp_target(&self, layer: Layer<'a>, report: &mut Diagnostics) -> OutboundTarget<'a> {
+        let (listener, item) = (self.outbound.listener_name(), layer.item.index);
+        let backends = tcp_route::backends((layer.policy, item), self.upstreams, &listener, report);
+        let backends = backends.unwrap_or_default();
+        let mut destinations = Vec::new();
+        for backend in backends.iter().filter(|backend| backend.weight > 0) {
+            match &backend.destination {
+                Ok(tags) => destinations.push(weighted_destination(tags.clone(), backend.weight)),
+                Err(cause) => {
+                    let reason = format!(
+                        "{cause}; the backend is skipped, as is a rule without other backends"
+                    );
+                    backend.report(Category::Endpoints, &listener, reason, report);
+                }
+            }
+        }
+        if !backends.is_empty() && backends.iter().all(|backend| backend.weight == 0) {
+            let location = DiagnosticLocation {
+                xds_name: &listener,
+                resource: &layer.policy.key,
+            };
+            let field = format!("spec.to[{item}].rules[0].default.backendRefs");
+            report.error(location, field, NO_WEIGHT);
+        }
+        let mut target = OutboundTarget::direct(self.outbound);
+        target.tcp_only = true;
+        if !destinations.is_empty() {
+            target.route = Some(&layer.policy.key);
+            target.default_destinations = destinations;
+        }
+        target
+    }
+
+    fn report_not_http(&self, layer: Layer<'_>, report: &mut Diagnostics) {
+        let location = DiagnosticLocation {
+            xds_name: &self.outbound.listener_name(),
+            resource: &layer.policy.key,
+        };
+        let service = self.outbound.service;
+        let reason = format!("has no effect because service '{service}' {NOT_HTTP}");
+        report.note(location, format!("{}.targetRef", layer.item.field), reason);
+    }
+
+    fn report_replaced(
+        &self,
+        old: &Policy<TrafficRoute>,
+        new: &TargetRefPolicy,
+        report: &mut Diagnostics,
+    ) {
+        if defaults::is_default_route(&old.key, &old.spec) {
+            return;
+        }
+        let location = DiagnosticLocation {
+            xds_name: "all outbounds",
+            resource: &old.key,
+        };
+        let (key, kind) = (&new.key, new.kind);
+        let reason = format!(
+            "is ignored for some services because {key} selects the sidecar: convert it to a {kind}"
+        );
+        report.note(location, "destinations", reason);
+    }
+}
+
+const NOT_HTTP: &str = "is not an HTTP service: set its protocol to http, http2 or grpc";
+
+/// Returns whether a route has an item that Kuma compares with service tags.
+fn has_service(route: &Arc<TargetRefPolicy>) -> bool {
+    let mut items = route.to.iter();
+    items.any(|item| item.target_ref.kind == TargetKind::MeshService)
+}

@@ -1,0 +1,118 @@
+//! Resolves the `backendRefs` of MeshHTTPRoutes and MeshTCPRoutes (targetref §3.6).
+
+use std::sync::Arc;
+
+use torii_ir::{DiagnosticLocation, Diagnostics, ResourceRef, Source, Target};
+use torii_mesh::{ListenerView, UpstreamView};
+use torii_proto::torii::status::v1::{Category, Severity};
+use torii_resource::tags::Tags;
+use torii_resource::targetref::{BackendRef, TargetRefPolicy};
+
+use crate::kuma::backend::{self, BackendPosition, ClusterRef};
+
+/// A backend or mirror of a route, and the destination that it refers to.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RouteBackend {
+    pub(crate) policy: Arc<TargetRefPolicy>,
+    pub(crate) position: BackendPosition,
+    /// The error says what was not found.
+    pub(crate) destination: Result<Tags, String>,
+    /// Whether it refers to a stored service rather than to a service tag.
+    pub(crate) is_resource: bool,
+    pub(crate) weight: u32,
+}
+
+impl RouteBackend {
+    /// Resolves the reference at `position` in `policy`.
+    pub(crate) fn resolve(
+        reference: &BackendRef,
+        (policy, position): (&Arc<TargetRefPolicy>, BackendPosition),
+        upstreams: &UpstreamView,
+    ) -> Self {
+        Self {
+            policy: policy.clone(),
+            position,
+            destination: upstreams.resolve(reference, policy),
+            is_resource: reference.is_resource(),
+            weight: reference.weight,
+        }
+    }
+
+    /// Resolves the `backendRefs` of a rule. `position` gives the position for an index.
+    pub(crate) fn resolve_all(
+        references: &[BackendRef],
+        policy: &Arc<TargetRefPolicy>,
+        position: impl Fn(usize) -> BackendPosition,
+        upstreams: &UpstreamView,
+    ) -> Vec<Self> {
+        let all = references.iter().enumerate();
+        all.map(|(n, reference)| Self::resolve(reference, (policy, position(n)), upstreams))
+            .collect()
+    }
+
+    /// Returns the reference's place in its route.
+    pub(crate) fn source(&self) -> Source {
+        ResourceRef::from(&*self.policy).field(self.position.field())
+    }
+
+    /// Reports that the backend gets no traffic. `reason` gives the cause and the outcome.
+    pub(crate) fn report(
+        &self,
+        category: Category,
+        xds_name: &str,
+        reason: String,
+        report: &mut Diagnostics,
+    ) {
+        let location = DiagnosticLocation {
+            xds_name,
+            resource: &self.policy.key,
+        };
+        let severity = match self.position {
+            BackendPosition::RuleMirror(..) => Severity::Warning,
+            _ => Severity::Error,
+        };
+        report.note_in(
+            (category, severity),
+            location,
+            self.position.field(),
+            reason,
+        );
+    }
+
+    /// Returns the target on a gateway's listener, and its cluster reference if it has one. Reports
+    /// a reference that was not resolved.
+    pub(crate) fn gateway_target<'a>(
+        &'a self,
+        (xds_name, listener): (&str, &'a ListenerView),
+        upstreams: &UpstreamView,
+        report: &mut Diagnostics,
+    ) -> (Target, Option<ClusterRef<'a>>) {
+        let mut references = Vec::new();
+        let target = match &self.destination {
+            Ok(tags) => {
+                let destination = (tags, &listener.tags);
+                backend::resolve(upstreams, destination, self.position, &mut references)
+            }
+            Err(cause) => {
+                let outcome = match self.position {
+                    BackendPosition::RuleMirror(..) => "mirrored requests are dropped",
+                    BackendPosition::RuleTcp(..) => "connections sent to it are closed",
+                    _ => "requests sent to it fail with 500",
+                };
+                let reason = format!("{cause}; {outcome}");
+                self.report(Category::Endpoints, xds_name, reason, report);
+                Target::Invalid
+            }
+        };
+        (target, references.pop())
+    }
+}
+
+/// Returns the backends that get traffic on a gateway, each with its weight. If all weights are
+/// zero, each backend gets weight 1, as in a MeshGatewayRoute.
+pub(crate) fn weighted(backends: &[RouteBackend]) -> impl Iterator<Item = (&RouteBackend, u32)> {
+    let minimum = u32::from(backends.iter().all(|backend| backend.weight == 0));
+    let all = backends.iter();
+    all.map(move |backend| (backend, backend.weight.max(minimum)))
+        .filter(|(_, weight)| *weight > 0)
+}

@@ -1,0 +1,189 @@
+//! Tracks the MeshHTTPRoutes and MeshTCPRoutes of a gateway's listeners across translations
+//! (targetref §3.1).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::{Diagnostic, Diagnostics};
+use torii_mesh::{GatewayGroupView, ListenerView};
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
+use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute};
+use torii_resource::targetref::{TargetKind, TargetRefPolicy};
+use torii_resource::{ResourceKey, hostname};
+
+use crate::targetref::backend::RouteBackend;
+use crate::targetref::listener_rules::ListenerRules;
+use crate::targetref::{gateway_warnings, tcp_route};
+
+/// The routes of all listeners as of the previous translation.
+#[derive(Debug, Default)]
+pub(crate) struct GatewayRoutes {
+    /// In the order of the view's listeners.
+    listeners: Vec<ListenerState>,
+    /// The errors and warnings of each route that has any.
+    diagnostics: BTreeMap<ResourceKey, (Vec<Diagnostic>, Vec<Diagnostic>)>,
+}
+
+#[derive(Debug, Default)]
+struct ListenerState {
+    /// `None` unless the listener is a valid HTTP or HTTPS listener.
+    http_hostname: Option<String>,
+    /// The MeshHTTPRoutes and the MeshTCPRoutes that select the listener, whatever its protocol.
+    policies: [Vec<Arc<TargetRefPolicy>>; 2],
+    /// `None` unless a MeshHTTPRoute takes the listener over.
+    http: Option<ListenerRules>,
+    /// `None` unless a MeshTCPRoute takes the listener over.
+    tcp: Option<Vec<RouteBackend>>,
+}
+
+impl GatewayRoutes {
+    /// Updates the routes for `view`, and adds their diagnostics to `report`. `previous` is the view
+    /// of the last call.
+    pub(crate) fn update(
+        &mut self,
+        previous: Option<&GatewayGroupView>,
+        view: &GatewayGroupView,
+        report: &mut Diagnostics,
+    ) {
+        let upstreams = &view.upstreams;
+        let has_same_services =
+            previous.is_none_or(|old| old.upstreams.catalog == upstreams.catalog);
+        let has_same_listeners = previous.is_some_and(|old| old.gateway == view.gateway);
+        let mut changed = BTreeMap::new();
+        if !has_same_listeners {
+            self.diagnostics.clear();
+        }
+        self.listeners
+            .resize_with(view.listeners.len(), ListenerState::default);
+        for (state, listener) in self.listeners.iter_mut().zip(&view.listeners) {
+            if let Some(rules) = state.http.as_mut().filter(|_| !has_same_services) {
+                rules.resolve_backends(upstreams);
+            }
+            let mut policies = state.update(listener, view, report);
+            if !has_same_listeners {
+                policies = state.policies.concat();
+            }
+            changed.extend(
+                policies
+                    .into_iter()
+                    .map(|policy| (policy.key.clone(), policy)),
+            );
+        }
+        for (key, policy) in changed {
+            let mut found = Diagnostics::default();
+            gateway_warnings::report_route(view, &policy, &mut found);
+            if found.is_empty() {
+                self.diagnostics.remove(&key);
+            } else {
+                self.diagnostics.insert(key, found.finish());
+            }
+        }
+        for (errors, notes) in self.diagnostics.values() {
+            report.extend_errors(errors);
+            report.extend_notes(notes);
+        }
+        gateway_warnings::report_replaced(view, report);
+    }
+
+    /// Returns the rules of the listener at `index`, or `None` if it serves MeshGatewayRoutes.
+    pub(crate) fn http(&self, index: usize) -> Option<&ListenerRules> {
+        self.listeners.get(index)?.http.as_ref()
+    }
+
+    /// Returns the backends of the listener at `index`, or `None` if it serves MeshGatewayRoutes.
+    pub(crate) fn tcp(&self, index: usize) -> Option<&[RouteBackend]> {
+        self.listeners.get(index)?.tcp.as_deref()
+    }
+}
+
+impl ListenerState {
+    /// Updates the rules, and returns the versions of routes that were removed, followed by those
+    /// that were added.
+    fn update(
+        &mut self,
+        listener: &ListenerView,
+        view: &GatewayGroupView,
+        report: &mut Diagnostics,
+    ) -> Vec<Arc<TargetRefPolicy>> {
+        let http_hostname = hostname::normalize(&listener.spec.hostname);
+        let http_hostname = http_hostname.filter(|_| is_http(listener));
+        if self.http_hostname != http_hostname {
+            *self = Self {
+                http_hostname,
+                ..Self::default()
+            };
+        }
+        let mut changes = Vec::new();
+        for (old, new) in self.policies.iter_mut().zip(selecting(listener)) {
+            changes.extend(replace(old, new));
+        }
+        let winner = strongest_item(listener);
+        match (&self.http_hostname, winner) {
+            (Some(hostname), Some(_)) => {
+                let rules = self.http.get_or_insert_default();
+                for (policy, is_added) in &changes {
+                    rules.update((policy, *is_added), hostname, &view.upstreams);
+                }
+            }
+            _ => self.http = None,
+        }
+        self.tcp = winner.filter(|_| !is_http(listener)).map(|item| {
+            tcp_route::backends(item, &view.upstreams, "all listeners", report).unwrap_or_default()
+        });
+        changes.into_iter().map(|(policy, _)| policy).collect()
+    }
+}
+
+/// Returns whether the listener serves HTTP routes rather than TCP routes.
+pub(crate) fn is_http(listener: &ListenerView) -> bool {
+    matches!(listener.spec.protocol(), Protocol::Http | Protocol::Https)
+}
+
+/// Returns the MeshHTTPRoutes and the MeshTCPRoutes that select a listener, each from weakest to
+/// strongest.
+pub(crate) fn selecting(listener: &ListenerView) -> [&[Arc<TargetRefPolicy>]; 2] {
+    let matched = &listener.target_ref_routes;
+    [
+        matched.of_kind::<MeshHTTPRoute>(),
+        matched.of_kind::<MeshTCPRoute>(),
+    ]
+}
+
+/// Returns the strongest route and item that take a listener over from MeshGatewayRoutes: one for
+/// its protocol whose destination is Mesh.
+pub(crate) fn strongest_item(listener: &ListenerView) -> Option<(&Arc<TargetRefPolicy>, usize)> {
+    let [http, tcp] = selecting(listener);
+    let policies = if is_http(listener) { http } else { tcp };
+    policies.iter().rev().find_map(|policy| {
+        let mut items = policy.to.iter();
+        let item = items.rfind(|item| item.target_ref.kind == TargetKind::Mesh)?;
+        Some((policy, item.index))
+    })
+}
+
+/// Makes `old` equal to `new`. Returns the policies that were removed, each with `false`, followed
+/// by those that were added, each with `true`.
+fn replace(
+    old: &mut Vec<Arc<TargetRefPolicy>>,
+    new: &[Arc<TargetRefPolicy>],
+) -> Vec<(Arc<TargetRefPolicy>, bool)> {
+    let is_same = |(old, new): &(&Arc<_>, &Arc<_>)| Arc::ptr_eq(old, new);
+    let start = old.iter().zip(new).take_while(is_same).count();
+    let ends = old[start..].iter().rev().zip(new[start..].iter().rev());
+    let end = ends.take_while(is_same).count();
+    let (range, added) = (start..old.len() - end, &new[start..new.len() - end]);
+    let removed: Vec<_> = old.splice(range, added.iter().cloned()).collect();
+    let only_in = |these: &[Arc<TargetRefPolicy>], others: &[Arc<TargetRefPolicy>], is_added| {
+        let others: BTreeSet<_> = others.iter().map(Arc::as_ptr).collect();
+        let these = these.iter();
+        let unique = these.filter(|policy| !others.contains(&Arc::as_ptr(policy)));
+        unique
+            .map(|policy| (policy.clone(), is_added))
+            .collect::<Vec<_>>()
+    };
+    [
+        only_in(&removed, added, false),
+        only_in(added, &removed, true),
+    ]
+    .concat()
+}
