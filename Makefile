@@ -158,6 +158,9 @@ bench-%: envoy
 test-all = $(TEST) --workspace --profile ci && $(CARGO) test --workspace --doc
 test-guides = $(TEST) -p torii-cli --test e2e --profile ci docs::guides::
 test-kuma = $(TEST) -p torii-cli --test e2e --profile ci kuma_programs::
+# CASES=DIR runs the recorded cases of another directory. CASE=TEXT runs only those whose name contains the text.
+test-targetref = $(if $(CASES),TORII_TARGETREF_CASES='$(abspath $(CASES))') $(if $(CASE),TORII_TARGETREF_CASE='$(CASE)') \
+	$(CARGO) test -p torii-cli --test e2e recorded_cases:: -- --include-ignored --nocapture
 test-advisories = .ci/tool cargo deny check advisories
 test-package = $(BUILD) -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh $(OUT)/package
 # The following suites run their ignored tests unconditionally, and fail if a prerequisite is missing.
@@ -209,6 +212,7 @@ bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store 
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
+bench-targetref = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench targetref
 bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
 bench-compare = $(call against,$(or $(OLD),$(error usage: make bench-compare OLD=COMMIT))) && \

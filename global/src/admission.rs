@@ -68,7 +68,7 @@ impl AdmissionHooks for GlobalAdmissionHooks {
             kind if kind == RateLimit::DESCRIPTOR.name => {
                 rate_limit_conflict::validate_rate_limit(write).map(|()| Vec::new())
             }
-            _ => Ok(Vec::new()),
+            _ => Ok(mesh_defaults::delete_superseded_policies(write)),
         }
     }
 
@@ -89,6 +89,7 @@ fn admit_mesh(write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         .map_err(|error| Problem::bad_request(format!("failed to decode Mesh: {error}")))?;
     let mut changes = mesh_ca::dependent_changes(write, &spec)?;
     changes.extend(mesh_defaults::dependent_changes(write, &spec)?);
+    changes.extend(mesh_defaults::delete_superseded_policies(write));
     Ok(changes)
 }
 

@@ -11,6 +11,9 @@
 pub mod client;
 pub mod envoy;
 pub mod envoy_baseline;
+pub mod pods;
 pub mod prepared;
 pub mod probe;
 pub mod results;
+pub mod sidecars;
+pub mod zone;

@@ -84,16 +84,6 @@ fn validate(
         );
         return Err(violations);
     }
-    if parsed.kind.is_opaque_policy() {
-        violations.add(
-            "type",
-            format!(
-                "{} has no effect on Torii's proxies, so the result could differ from Kuma's; remove the document",
-                parsed.key.kind
-            ),
-        );
-        return Err(violations);
-    }
     let mesh = parsed.key.mesh.as_str();
     if !mesh.is_empty() && !meshes.contains(mesh) {
         violations.add(

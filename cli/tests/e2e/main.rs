@@ -48,6 +48,7 @@ mod peers;
 mod policies;
 mod reconnect;
 mod recorded;
+mod recorded_cases;
 mod regions;
 mod scale;
 mod scoped_routes;

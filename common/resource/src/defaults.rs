@@ -14,9 +14,14 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::LoadBalancer;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::{LbType, RoundRobin};
 use torii_proto::kuma::mesh::v1alpha1::{self as kuma, Selector};
 
+use crate::json_kind::JsonKind as _;
 use crate::kind::Kind;
-use crate::kinds::{CircuitBreaker, Retry, Timeout, TrafficPermission, TrafficRoute};
-use crate::meta::ResourceKey;
+use crate::kinds::{
+    CircuitBreaker, Mesh, MeshTrafficPermission, Retry, Timeout, TrafficPermission, TrafficRoute,
+};
+use crate::labels::Labels;
+use crate::meta::{Resource, ResourceKey, Revision, label};
+use crate::registry;
 use crate::tags::{ANY, SERVICE, Tags};
 
 /// Timeouts used when no policy sets any. A lost handshake packet is retransmitted after one
@@ -77,6 +82,52 @@ pub fn default_policies(mesh: &str, skip: &[String]) -> Vec<(ResourceKey, Bytes)
                 .any(|name| name == SKIP_ALL || name == key.kind.as_str())
         })
         .collect()
+}
+
+/// Creation revision of default policies. Every user policy is newer, even one written with the
+/// Mesh, so it wins ties against a default.
+pub const DEFAULT_POLICY_REVISION: Revision = Revision(1);
+
+/// Returns whether `stored` is a default policy that the control plane created, and that still has
+/// the `spec` from [`default_policies`].
+pub fn is_unmodified(stored: &Resource, spec: &Bytes) -> bool {
+    stored.spec == *spec && stored.created.revision == DEFAULT_POLICY_REVISION
+}
+
+/// Returns the default policies that must go when a resource is written, because a mesh that uses
+/// Kuma's current API does not have them. `stored` is the version that the write replaces.
+///
+/// A TrafficRoute removes the MeshService outbounds of Kuma's sidecars, and a TrafficPermission
+/// opens every inbound that no MeshTrafficPermission selects.
+pub fn superseded_policies(
+    (key, labels, spec): (&ResourceKey, &Labels, &[u8]),
+    stored: Option<&Resource>,
+) -> Vec<(ResourceKey, Bytes)> {
+    let kind = key.kind.as_str();
+    let (mesh, has_permissions) = if kind == Mesh::DESCRIPTOR.name {
+        let services = kuma::Mesh::decode(spec).unwrap_or_default().mesh_services;
+        if services.is_none_or(|services| services.mode == 0) {
+            return Vec::new();
+        }
+        // With mTLS, running traffic may depend on the default permission.
+        let mtls = stored.and_then(|mesh| mesh.decode::<Mesh>().ok()?.mtls);
+        (
+            &key.name,
+            mtls.is_none_or(|mtls| mtls.enabled_backend.is_empty()),
+        )
+    } else if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque())
+        && labels.get(label::EFFECT) != Some("shadow")
+    {
+        (&key.mesh, kind == MeshTrafficPermission::DESCRIPTOR.name)
+    } else {
+        return Vec::new();
+    };
+    let mut policies = default_policies(mesh, &[]);
+    policies.retain(|(key, _)| match key.kind.as_str() {
+        kind if kind == TrafficPermission::DESCRIPTOR.name => has_permissions,
+        kind => kind == TrafficRoute::DESCRIPTOR.name,
+    });
+    policies
 }
 
 /// Returns the effective spec of a stored policy.

@@ -358,6 +358,14 @@ impl KindEntry {
         )
     }
 
+    /// Returns whether Torii only stores the kind and syncs it to Kuma zones.
+    pub fn is_stored_only(&self) -> bool {
+        matches!(
+            self.descriptor.name,
+            "MeshIdentity" | "MeshTrust" | "Workload"
+        )
+    }
+
     /// Decodes a resource of this kind, or returns `None` if it is not a targetRef policy kind.
     pub fn decode_target_ref_policy(&self, resource: &Resource) -> Option<TargetRefPolicy> {
         match self.validator {

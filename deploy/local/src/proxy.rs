@@ -59,21 +59,20 @@ impl Playground {
         let envoy = self.envoy.as_deref().ok_or_else(missing)?;
         // The global control plane must issue the token, because a zone cannot place another mesh
         // in itself.
-        let is_ingress = document.contains("type: ZoneIngress");
-        let token_args: &[&str] = match is_ingress {
-            true => &[
-                "generate",
-                "zone-token",
-                "--scope",
-                "ingress",
-                "--zone",
-                zone,
-            ],
-            false => &["generate", "dataplane-token", "--dataplane-file", "-"],
+        let scopes = [
+            ("type: ZoneIngress", "ingress"),
+            ("type: ZoneEgress", "egress"),
+        ];
+        let token = match scopes.iter().find(|(kind, _)| document.contains(kind)) {
+            Some((_, scope)) => {
+                let arguments = ["generate", "zone-token", "--scope", scope, "--zone", zone];
+                self.torii(&arguments, "").await?
+            }
+            None => {
+                let arguments = ["generate", "dataplane-token", "--dataplane-file", "-"];
+                self.torii(&arguments, document).await?
+            }
         };
-        let token = self
-            .torii(token_args, if is_ingress { "" } else { document })
-            .await?;
         write_private_file(&self.layout.file(&format!("{name}.token")), &token)?;
         write_private_file(&self.layout.file(&format!("{name}.yaml")), document)?;
         Ok(Server::new(

@@ -2,23 +2,25 @@
 //! revision (resources §4.2).
 //!
 //! Existing resources are left alone. Updating a Mesh creates none of them (resources §4.1), but
-//! deletes the default policies that it now skips.
+//! deletes the default policies that it now skips. The first use of Kuma's current API deletes those
+//! that would change its meaning.
+
+use std::collections::BTreeSet;
 
 use torii_api::resources::system_change::{create, create_secret, remove};
 use torii_api::{PlannedWrite, Problem};
 use torii_auth::keys::{KeyError, SigningKey, TokenFamily};
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
-use torii_resource::defaults::default_policies;
+use torii_resource::defaults::{
+    DEFAULT_POLICY_REVISION, default_policies, is_unmodified, superseded_policies,
+};
 use torii_resource::kinds::Mesh;
-use torii_resource::{Resource, ResourceKey, Revision, Stamp};
+use torii_resource::registry::KINDS;
+use torii_resource::{Resource, ResourceKey, Stamp};
 use torii_runtime::clock;
 use torii_store::Change;
 
 use crate::init::INITIAL_KEY_SERIAL;
-
-/// Creation revision of default policies. Every user policy is newer, even one written with the
-/// Mesh, so it wins ties against a default.
-const DEFAULT_POLICY_REVISION: Revision = Revision(1);
 
 /// Returns the changes to commit together with a Mesh.
 ///
@@ -32,11 +34,40 @@ pub(super) fn dependent_changes(
         return Ok(delete_skipped_policies(write, stored, spec));
     }
     let name = &write.resource.key.name;
-    let exists = |key: &ResourceKey| write.after.get(key).is_some();
+    let superseded = superseded_in_request(write);
+    let exists = |key: &ResourceKey| write.after.get(key).is_some() || superseded.contains(key);
     // RSA key generation takes about 100 ms, so move the worker's other tasks to another thread.
     tokio::task::block_in_place(|| create_defaults(name, spec, exists)).map_err(|error| {
         Problem::unavailable(format!("failed to generate the mesh signing key: {error}"))
     })
+}
+
+/// Returns the default policies that a new Mesh, or a resource that is written with it, supersedes.
+fn superseded_in_request(write: &PlannedWrite<'_>) -> BTreeSet<ResourceKey> {
+    let Resource {
+        key, labels, spec, ..
+    } = write.resource;
+    let no_labels = [].into();
+    let kinds = KINDS.iter().filter(|kind| kind.descriptor.is_opaque());
+    let others = kinds.flat_map(|kind| write.after.list_in(kind.descriptor.name, &key.name));
+    let others =
+        others.map(|(key, spec)| (key, write.after.labels(key).unwrap_or(&no_labels), spec));
+    let all = others.chain([(key, labels, &**spec)]);
+    let superseded = all.flat_map(|resource| superseded_policies(resource, None));
+    superseded.map(|(key, _)| key).collect()
+}
+
+/// Returns deletions of the unmodified default policies that the written resource supersedes.
+pub(super) fn delete_superseded_policies(write: &PlannedWrite<'_>) -> Vec<Change> {
+    let Resource {
+        key, labels, spec, ..
+    } = write.resource;
+    let superseded = superseded_policies((key, labels, spec), write.stored);
+    let unmodified = superseded.into_iter().filter_map(|(key, spec)| {
+        let stored = write.after.stored(&key);
+        stored.filter(|stored| is_unmodified(stored, &spec))
+    });
+    unmodified.map(remove).collect()
 }
 
 /// Returns deletions of the unmodified default policies that this write starts to skip. A mesh
@@ -62,8 +93,7 @@ fn delete_skipped_policies(
         .filter(|policy| !before.contains(policy))
         .filter_map(|(key, spec)| {
             let policy = write.after.stored(&key)?;
-            (policy.spec == spec && policy.created.revision == DEFAULT_POLICY_REVISION)
-                .then(|| remove(policy))
+            is_unmodified(policy, &spec).then(|| remove(policy))
         })
         .collect()
 }

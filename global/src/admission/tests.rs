@@ -371,3 +371,54 @@ fn rate_limit_conflict_with_external_service_is_rejected_in_either_order() {
     in_other_mesh.key.mesh = "other".to_owned();
     assert!(write(&external, None, &[in_other_mesh]).is_ok());
 }
+
+const PERMISSION: &str = "{type: MeshTrafficPermission, mesh: m, name: p, spec: {from: [{targetRef: {kind: Mesh}, default: {action: Deny}}]}}";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_mesh_with_current_api_gets_no_default_route_or_permission() {
+    let exclusive = resource(&format!("{MESH}meshServices: {{mode: Exclusive}}"));
+    let with_permission = write(&resource(MESH), None, &[resource(PERMISSION)]);
+    for changes in [write(&exclusive, None, &[]), with_permission] {
+        let created = names(&changes.unwrap());
+        assert!(created.contains("Retry m/retry-all-m"), "{created:?}");
+        assert!(!created.iter().any(|name| name.starts_with("Traffic")));
+    }
+}
+
+/// K3 and K4.
+#[tokio::test(flavor = "multi_thread")]
+async fn current_api_deletes_unmodified_default_route_and_permission() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = torii_store::StoreConfig::single("n", dir.path());
+    let store = Store::open(config, None).await.unwrap();
+    let proposal = Proposal {
+        changes: write(&resource(MESH), None, &[]).unwrap(),
+        ..Proposal::default()
+    };
+    store.propose(proposal).await.unwrap();
+    let view = store.view();
+    let removed = |yaml: &str, stored: Option<&str>| {
+        let (written, stored) = (resource(yaml), stored.map(resource));
+        let after = ProjectedState::new(&view, [(&written.key, Some(&*written.spec))]);
+        let write = PlannedWrite {
+            resource: &written,
+            stored: stored.as_ref(),
+            after: &after,
+        };
+        Vec::from_iter(names(&global().0.dependent_changes(&write).unwrap()))
+    };
+    let both = [
+        "TrafficPermission m/allow-all-m",
+        "TrafficRoute m/route-all-m",
+    ];
+    assert_eq!(removed(PERMISSION, None), both);
+    let shadow = PERMISSION.replace("spec", "labels: {kuma.io/effect: shadow}, spec");
+    assert!(removed(&shadow, None).is_empty());
+    let exclusive = format!("{MESH}meshServices: {{mode: Exclusive}}");
+    assert_eq!(removed(&exclusive, Some(MESH)), both);
+    let mtls =
+        format!("{MESH}mtls: {{enabledBackend: ca, backends: [{{name: ca, type: builtin}}]}}");
+    assert_eq!(removed(&exclusive, Some(&mtls)), both[1..]);
+    assert!(removed(MESH, Some(MESH)).is_empty());
+    store.shutdown().await;
+}

@@ -1,14 +1,17 @@
 //! `PUT /torii/resources`: applies several YAML or JSON documents atomically, in one revision. With
 //! `?dryRun=true`, reports the outcome without writing.
 
+use std::collections::BTreeSet;
+
 use axum::response::Response;
 use http::StatusCode;
 pub use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::parameters::{DryRunParameter, WriteHeaders};
 use torii_auth::Action;
 use torii_resource::format::ParsedDocument;
+use torii_resource::kinds::TrafficPermission;
 use torii_resource::violation::MAX_LISTED;
-use torii_resource::{Access, ParsedResource, Resource, Revision};
+use torii_resource::{Access, Kind as _, ParsedResource, Resource, Revision, defaults};
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::gateway_warnings;
@@ -63,6 +66,9 @@ pub(crate) async fn execute(
     batch
         .warnings
         .extend(probe_warnings(request, &batch.intents));
+    batch
+        .warnings
+        .extend(default_permission_warnings(request, &batch.intents));
     for intent in &batch.intents {
         let warning = match &intent.op {
             WriteOp::Put(written) => key_usage::replacement_warning(&request.api, written).await,
@@ -109,6 +115,31 @@ pub(crate) async fn execute(
         Err(BatchError::Intents(errors)) => Err(batch.into_problem(errors)),
         Err(BatchError::Batch(problem)) => Err(problem),
     }
+}
+
+/// Returns a warning for each mesh that loses its default TrafficPermission.
+fn default_permission_warnings(
+    request: &AuthenticatedRequest,
+    intents: &[WriteIntent],
+) -> BTreeSet<String> {
+    let view = request.api.store.view();
+    let superseded = intents.iter().flat_map(|intent| match &intent.op {
+        WriteOp::Put(put) => {
+            let stored = view.get(&put.key).map(|stored| &**stored);
+            defaults::superseded_policies((&put.key, &put.labels, &put.spec), stored)
+        }
+        WriteOp::Delete(_) => Vec::new(),
+    });
+    let removed = superseded.filter(|(key, spec)| {
+        key.kind.as_str() == TrafficPermission::DESCRIPTOR.name
+            && view
+                .get(key)
+                .is_some_and(|stored| defaults::is_unmodified(stored, spec))
+    });
+    let warnings = removed.map(|(key, _)| {
+        format!("{key}: this default no longer applies, as in Kuma. With mTLS, a service now accepts only the clients that a MeshTrafficPermission allows")
+    });
+    warnings.collect()
 }
 
 /// Returns a warning for each Dataplane that is getting its first `serviceProbe`.

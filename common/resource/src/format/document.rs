@@ -270,7 +270,7 @@ fn parse_document(
             location.resource = resource.key.to_string();
             let mut warnings = parsed.duplicates;
             labels::warn_unknown(&resource.labels, &mut warnings);
-            if resource.kind.descriptor.is_opaque() {
+            if resource.kind.is_stored_only() {
                 warnings.add(
                     match format {
                         DocumentFormat::Universal => "type",

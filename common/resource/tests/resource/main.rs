@@ -10,6 +10,7 @@ mod formats;
 mod golden;
 mod input;
 mod kuma_documents;
+mod kuma_schemas;
 mod names;
 mod purity;
 mod re2_envoy;

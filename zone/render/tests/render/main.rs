@@ -21,6 +21,7 @@ mod ingress;
 mod invalid_routes;
 mod ir;
 mod kuma_form;
+mod kuma_targetref;
 mod loop_guard;
 mod policies;
 mod properties;

@@ -9,7 +9,6 @@ use prost::Message as _;
 use tokio::task::JoinSet;
 
 use torii_api_types::tokens::DataplaneTokenRequest;
-use torii_bench::client::{self, PartialResource, PartialResponse, StreamObserver, Target};
 use torii_ir::SecretName;
 use torii_local::{Playground, wait_until};
 use torii_proto::envoy::config::cluster::v3::Cluster;
@@ -22,13 +21,15 @@ use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
 use torii_proto::envoy::service::discovery::v3::Resource;
 use torii_render::{DNS_TABLE_ROUTE_CONFIG, TypeUrl};
 
-use crate::{Outcome, TIMEOUT, ZONE, documents};
+use crate::client::{self, PartialResource, PartialResponse, StreamObserver, Target};
+use crate::pods;
+use crate::zone::{Outcome, TIMEOUT, ZONE};
 
 /// The type and name of each resource that a listener or cluster references.
 type References = Vec<(TypeUrl, String)>;
 
 /// Open xDS streams. They close when this is dropped.
-pub(crate) struct Sidecars {
+pub struct Sidecars {
     all: Vec<(Arc<Sidecar>, JoinSet<()>)>,
     shared: Arc<Mutex<Received>>,
 }
@@ -53,7 +54,7 @@ struct Sidecar {
 
 impl Sidecars {
     /// Opens one connection for each Dataplane.
-    pub(crate) async fn connect(playground: &Playground, names: &[String]) -> Outcome<Self> {
+    pub async fn connect(playground: &Playground, names: &[String]) -> Outcome<Self> {
         let (shared, mut all) = (Arc::default(), Vec::new());
         let global = playground.client()?;
         for name in names {
@@ -88,10 +89,20 @@ impl Sidecars {
         Ok(Self { all, shared })
     }
 
+    /// Returns how often the sidecars have received the routes for a Service's ClusterIP in total.
+    pub fn route_updates(&self, service: usize) -> usize {
+        let route = format!("outbound:{}:80:*", pods::cluster_ip(service));
+        lock(&self.shared)
+            .routes
+            .get(&route)
+            .copied()
+            .unwrap_or_default()
+    }
+
     /// Waits until every sidecar has the routes for a Service's ClusterIP, and its mesh hostname.
-    pub(crate) async fn wait_for(&self, service: usize) -> Outcome<()> {
-        let route = format!("outbound:{}:80:*", documents::cluster_ip(service));
-        let hostname = format!("\"{}.mesh", documents::service_tag(service));
+    pub async fn wait_for(&self, service: usize) -> Outcome<()> {
+        let route = format!("outbound:{}:80:*", pods::cluster_ip(service));
+        let hostname = format!("\"{}.mesh", pods::service_tag(service));
         let sidecars = || self.all.iter().map(|(sidecar, _)| sidecar);
         let is_closed = || sidecars().any(|sidecar| sidecar.closed.load(Ordering::Relaxed));
         let configured = wait_until("all sidecars have the Service", TIMEOUT, || async {
