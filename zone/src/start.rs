@@ -18,7 +18,7 @@ use torii_auth::token::{self, TokenFileError};
 use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryServiceServer;
 use torii_proto::envoy::service::load_stats::v3::load_reporting_service_server::LoadReportingServiceServer;
-use torii_reconcile::ReconcileStatus;
+use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
 use torii_runtime::{
     BindError, Blocker, Readiness, RejectionLog, Shutdown, TaskRule, Tasks, clock, core_dumps,
@@ -55,6 +55,7 @@ use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
+use crate::reconcilers::mesh_services::MeshServiceReconciler;
 use crate::reconcilers::vips::ZoneVipReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::local_state::{self, LocalStateError};
@@ -252,8 +253,15 @@ impl Components {
         };
         let ingresses = run_zone_ingress(store.clone(), ingresses, reconcile_status.clone());
         tasks.spawn_loop("reconciler zone-ingress", ingresses);
-        let vips = run_vips(store.clone(), reconcile_status.clone());
+        let vips = run_reconciler(
+            store.clone(),
+            ZoneVipReconciler::default(),
+            reconcile_status.clone(),
+        );
         tasks.spawn_loop("reconciler vips", vips);
+        let services = MeshServiceReconciler::new(&config.name);
+        let services = run_reconciler(store.clone(), services, reconcile_status.clone());
+        tasks.spawn_loop("reconciler mesh-services", services);
         let inventory = ProxyInventory::new(
             store.clone(),
             handle.status(),
@@ -455,15 +463,9 @@ async fn run_zone_ingress(
     .await;
 }
 
-/// Runs the zone's VIP reconciler.
-async fn run_vips(store: Store, reconcile_status: ReconcileStatus) {
-    torii_reconcile::run(
-        store,
-        ZoneVipReconciler::default(),
-        reconcile_status,
-        &Notify::new(),
-    )
-    .await;
+/// Runs a reconciler that depends only on the store.
+async fn run_reconciler(store: Store, reconciler: impl Reconciler, status: ReconcileStatus) {
+    torii_reconcile::run(store, reconciler, status, &Notify::new()).await;
 }
 
 /// Marks the zone ready once it has synced from a global and the engine has processed that state.

@@ -1,6 +1,8 @@
 //! Kuma 2.14.3's own `kuma-dp`, `kumactl` and `kuma-cp` with Torii. `make test-kuma` runs these
 //! tests with the programs in `TORII_KUMA_BIN`.
 
+mod mesh_services;
+
 use std::process::Command;
 
 use serde_json::Value;
@@ -64,6 +66,7 @@ async fn start_kuma_zone(host: &mut SidecarHost) {
         ("KUMA_MULTIZONE_ZONE_NAME", KUMA_ZONE),
         ("KUMA_DP_SERVER_PORT", "6678"),
         ("KUMA_DP_SERVER_AUTHN_DP_PROXY_TYPE", "none"),
+        ("KUMA_DP_SERVER_AUTHN_ZONE_PROXY_TYPE", "none"),
         ("KUMA_DIAGNOSTICS_SERVER_PORT", "6680"),
         ("KUMA_API_SERVER_HTTP_PORT", "6681"),
         ("KUMA_API_SERVER_HTTPS_ENABLED", "false"),

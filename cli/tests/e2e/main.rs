@@ -52,6 +52,7 @@ mod recorded_cases;
 mod regions;
 mod scale;
 mod scoped_routes;
+mod service_hostnames;
 mod settings;
 mod sidecar_host;
 mod strict_mtls;

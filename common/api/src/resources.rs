@@ -3,6 +3,7 @@
 pub(crate) mod batch;
 pub(crate) mod cascade;
 pub(crate) mod decode;
+pub mod default_generators;
 pub(crate) mod gateway_warnings;
 pub(crate) mod history;
 pub(crate) mod item;
@@ -15,6 +16,7 @@ pub(crate) mod probe_warning;
 pub(crate) mod projected_state;
 pub(crate) mod read;
 pub(crate) mod redact;
+pub(crate) mod service_status;
 pub mod system_change;
 pub mod vip_changes;
 pub(crate) mod watch;

@@ -60,6 +60,10 @@ pub mod feature {
     pub const HASH_SUFFIX: &str = "hash-suffix";
     /// Node: the zone accepts policies from other zones. Kuma zones do since 2.9.
     pub const PRODUCER_POLICY_FLOW: &str = "producer-policy-flow";
+    /// Node: the zone accepts policies without a top-level `targetRef`.
+    pub const OPTIONAL_TARGET_REF: &str = "optional-top-level-target-ref";
+    /// Node: the zone accepts HostnameGenerators that select MeshMultiZoneServices.
+    pub const MULTI_ZONE_HOSTNAMES: &str = "hg-mz-selector";
     /// Node: the zone supports zone tokens.
     pub const ZONE_TOKEN: &str = "zone-token";
     /// Node: the peer is Torii and expects names without a hash suffix.
@@ -71,23 +75,23 @@ pub mod feature {
     pub const TORII_PUBLIC_KEYS: &str = "torii-public-keys";
 }
 
-/// Features that Torii advertises in its node metadata, in both directions. Producer policy
-/// forwarding and HostnameGenerator are omitted because Torii does not implement them.
+/// Features that Torii advertises in its node metadata, in both directions.
 pub const NODE_FEATURES: &[&str] = &[
     feature::ZONE_TOKEN,
     feature::HASH_SUFFIX,
+    feature::PRODUCER_POLICY_FLOW,
+    feature::OPTIONAL_TARGET_REF,
+    feature::MULTI_ZONE_HOSTNAMES,
     feature::TORII_PLAIN_NAMES,
     feature::TORII_PARTS,
     feature::TORII_PUBLIC_KEYS,
 ];
 
-/// Returns the types that a Torii zone subscribes to, in order. Of the opaque kinds it subscribes
-/// only to policies, so that it can report that they have no effect.
+/// Returns the types that a Torii zone subscribes to, in order.
 pub fn zone_types() -> Vec<KindName> {
     let mut names: Vec<&str> = registry::KINDS
         .iter()
         .filter(|kind| kind.descriptor.sync.consumed_by_zone)
-        .filter(|kind| !kind.descriptor.is_opaque() || kind.is_opaque_policy())
         .map(|kind| kind.descriptor.name)
         .collect();
     let rank = |name: &str| {

@@ -17,6 +17,7 @@ use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::format::any::{set_created, to_kuma_resource};
 use torii_resource::kinds::{TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
 use torii_resource::meta::label;
+use torii_resource::namespace::is_producer_policy;
 use torii_resource::{Descriptor, KindName, Resource, ResourceKey, Scope as KindScope, registry};
 
 use crate::key::WireKey;
@@ -308,7 +309,8 @@ fn descriptor(key: &ResourceKey) -> Option<&'static Descriptor> {
 /// Returns whether the resource originates in a zone and is forwarded to other zones.
 fn is_forwarded(resource: &Resource) -> bool {
     resource.label(label::ORIGIN) == Some(ZONE)
-        && descriptor(&resource.key).is_some_and(|descriptor| descriptor.sync.is_forwarded())
+        && (descriptor(&resource.key).is_some_and(|descriptor| descriptor.sync.is_forwarded())
+            || is_producer_policy(resource))
 }
 
 fn has_hashed_name(resource: &Resource) -> bool {
@@ -316,7 +318,8 @@ fn has_hashed_name(resource: &Resource) -> bool {
 }
 
 /// Returns whether a zone of this variant can parse the resource. Kuma 2.8 and earlier reject
-/// policies without a `targetRef` and hostname generators for multi-zone services (kds §2.2).
+/// policies without a `targetRef`, policies of other zones, and hostname generators for multi-zone
+/// services (kds §2.2).
 fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
@@ -341,7 +344,7 @@ fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
         return true;
     };
     if kind.is_opaque_policy() {
-        return spec.target_ref.is_some();
+        return spec.target_ref.is_some() && !is_forwarded(resource);
     }
     let selector = spec.selector;
     selector.is_none_or(|selector| selector.mesh_multi_zone_service.is_none())

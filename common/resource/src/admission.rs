@@ -12,7 +12,7 @@ use crate::format::ParsedResource;
 use crate::kind::{AdmissionContext, Mode};
 use crate::meta::Resource;
 use crate::violation::Violations;
-use crate::{labels, name, redact};
+use crate::{labels, name, redact, service_state};
 
 /// Maximum size of an encoded spec, in bytes. Together with its metadata, a spec must fit in one
 /// store command and in one KDS message (10 MiB, kds §1.1).
@@ -75,7 +75,12 @@ pub fn admit(
     };
     violations.extend(validated.violations);
     violations.extend(validated.strict_violations);
-    let spec = validated.spec;
+    let spec = match existing {
+        Some(existing) if kind.descriptor.name == "MeshService" => {
+            service_state::keep_observed(validated.spec, &existing.spec)
+        }
+        _ => validated.spec,
+    };
     let labels = labels::compute(kind, &parsed.key, &parsed.labels, validated.labels, mode);
     if spec.len() > MAX_SPEC_BYTES {
         let size = spec.len();

@@ -60,7 +60,9 @@ pub use fault_injection::FaultInjection;
 pub use global_secret::GlobalSecret;
 pub use health_check::HealthCheck;
 pub use hostname_generator::HostnameGenerator;
-pub use kubernetes_service::{KubernetesService, KubernetesServicePort, PodInboundRole};
+pub use kubernetes_service::{
+    KubernetesService, KubernetesServicePort, MeshServiceTemplate, PodInboundRole,
+};
 pub use mesh::Mesh;
 pub use mesh_access_log::MeshAccessLog;
 pub use mesh_circuit_breaker::MeshCircuitBreaker;

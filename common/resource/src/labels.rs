@@ -21,6 +21,12 @@ pub const ORIGIN_GLOBAL: &str = "global";
 pub const ORIGIN_ZONE: &str = "zone";
 /// Value of [`label::ENV`] outside of Kubernetes.
 pub const ENV_UNIVERSAL: &str = "universal";
+/// Value of [`label::ENV`] on Kubernetes.
+pub const ENV_KUBERNETES: &str = "kubernetes";
+/// Value of [`label::MANAGED_BY`] for a MeshService generated from Dataplanes.
+pub const MANAGED_BY_GENERATOR: &str = "meshservice-generator";
+/// Value of [`label::MANAGED_BY`] for a MeshService generated from a Kubernetes Service.
+pub const MANAGED_BY_KUBERNETES: &str = "k8s-controller";
 const WORKLOAD: &str = "kuma.io/workload";
 
 /// Maximum lengths of a label's prefix, and of its name and value, in bytes.
@@ -125,10 +131,11 @@ pub fn check(
         );
     }
     // As recorded from Kuma 2.13.9, a zone write of an opaque kind must explicitly set the origin
-    // label.
+    // label, unless it comes from a Kubernetes namespace.
     if matches!(mode, Mode::Zone(_))
         && descriptor.is_opaque()
         && !user_labels.contains_key(label::ORIGIN)
+        && !user_labels.contains_key(label::NAMESPACE)
     {
         violations.add(
             label_path(label::ORIGIN),
@@ -169,7 +176,9 @@ pub fn compute(
     {
         set(label::ORIGIN, ORIGIN_ZONE);
         set(label::ZONE, zone);
-        set(label::ENV, ENV_UNIVERSAL);
+        if user_labels.get(label::ENV) != Some(ENV_KUBERNETES) {
+            set(label::ENV, ENV_UNIVERSAL);
+        }
     }
     for (label, value) in spec_labels {
         set(label, &value);
@@ -242,7 +251,7 @@ fn is_qualified(text: &str) -> bool {
 }
 
 /// Returns whether `text` is an RFC 1035 label.
-fn is_dns_label(text: &str) -> bool {
+pub fn is_dns_label(text: &str) -> bool {
     text.len() <= MAX_LABEL_BYTES
         && !text.contains('.')
         && name::is_subdomain(text)

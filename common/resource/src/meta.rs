@@ -185,6 +185,17 @@ impl Resource {
     pub fn display_name(&self) -> &str {
         self.label(label::DISPLAY_NAME).unwrap_or(&self.key.name)
     }
+
+    /// Returns the name of the resource in the Torii zone that created it. It is the display name,
+    /// followed by the namespace if that is an application namespace.
+    pub fn name_in_zone(&self) -> String {
+        let name = self.display_name();
+        let qualified =
+            (self.label(label::NAMESPACE)).map(|namespace| format!("{name}.{namespace}"));
+        // The global control plane only ever appends to the name.
+        let qualified = qualified.filter(|qualified| self.key.name.starts_with(qualified));
+        qualified.unwrap_or_else(|| name.to_owned())
+    }
 }
 
 /// Well-known label and tag keys (resources §1.10, §5.6).
@@ -223,4 +234,8 @@ pub mod label {
     pub const INSECURE_SKIP_VERIFY: &str = "torii.io/insecure-skip-verify";
     /// The namespace of a resource that originates on Kubernetes.
     pub const NAMESPACE: &str = "k8s.kuma.io/namespace";
+    /// On a generated MeshService: what generated it.
+    pub const MANAGED_BY: &str = "kuma.io/managed-by";
+    /// On a MeshService of a Kubernetes Service: `true` if the Service is headless, else `false`.
+    pub const HEADLESS_SERVICE: &str = "k8s.kuma.io/is-headless-service";
 }

@@ -2,6 +2,7 @@
 //!
 //! - [`HostnameSources`] collects the resources that define hostnames.
 //! - [`HostnameTable`] maps each hostname in a mesh to its targets.
+//! - [`ServiceHostnames`] has the hostnames that HostnameGenerators give to services.
 //! - [`VipLeases`] records each hostname's current and former VIPs, within the CIDRs of
 //!   [`ActiveVipCidrs`].
 //! - [`VipTracker`] computes lease updates incrementally as resources change.
@@ -14,6 +15,7 @@ mod cidr;
 mod hostname_table;
 mod lease;
 mod origin;
+mod service_hostnames;
 mod sources;
 mod tracker;
 pub mod validation;
@@ -26,6 +28,10 @@ pub use hostname_table::{
 };
 pub use lease::{LINGER_PERIOD, RETENTION_PERIOD, VipAllocationPlan, VipLease, VipLeases};
 pub use origin::HostnameOrigin;
+pub use service_hostnames::{
+    GENERATOR_KIND, GeneratedAddress, GenerationError, SERVICE_KINDS, ServiceHostnames,
+    service_lease_name,
+};
 pub use sources::{HostnameSources, generated_gateway_names};
 pub use tracker::{VipDemand, VipTracker};
 pub use validation::SUFFIX;

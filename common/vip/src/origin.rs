@@ -18,7 +18,8 @@ pub(crate) enum HostnameCreator {
     Service,
     /// A VirtualOutbound with this name, in any mesh.
     VirtualOutbound(Arc<str>),
-    /// A gateway or the host of an ExternalService. Such a hostname disappears with its resource.
+    /// A gateway, the host of an ExternalService, or a service with generated hostnames. Such a
+    /// hostname disappears with its resource.
     Other,
 }
 

@@ -13,6 +13,7 @@ use torii_resource::policy::Policy;
 use crate::candidates::VipAllocator;
 use crate::lease::{self, VipAllocationPlan, VipLeases};
 use crate::origin::{HostnameCreator, HostnameOrigin};
+use crate::service_hostnames::service_lease_name;
 use crate::sources::HostnameSources;
 
 /// Whether a hostname needs a VIP from a given allocator.
@@ -99,6 +100,9 @@ impl VipTracker {
 
     /// Returns the hostnames that `resource` defines.
     fn hostnames_defined_by(&self, resource: &Resource) -> BTreeSet<(Arc<str>, HostnameCreator)> {
+        if let Some(name) = service_lease_name(resource) {
+            return [(name, HostnameCreator::Other)].into();
+        }
         let mut sources = HostnameSources::from_resources([resource]);
         let meshes: Vec<_> = sources.meshes().cloned().collect();
         for mesh in meshes {

@@ -10,6 +10,7 @@ use torii_api::{PlannedWrite, Problem, ProjectedState, title};
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds::{Dataplane, Mesh, Zone, ZoneIngress};
 use torii_resource::meta::label;
+use torii_resource::namespace::is_producer_policy;
 use torii_resource::registry::KINDS;
 use torii_resource::secret_refs::{SecretConsumers, is_token_secret, referenced_by};
 use torii_resource::{Kind as _, Resource, ResourceKey, Scope, Violations, ZoneSelection};
@@ -67,11 +68,13 @@ pub(super) fn withdraw_out_of_scope(write: &PlannedWrite<'_>) -> Vec<Change> {
         copy(updated, Some(stored))
     });
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
-    let forwarded = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.sync.is_forwarded());
-    let services = forwarded.flat_map(|kind| write.after.list_in(kind.name, mesh).into_keys());
-    pruned
-        .chain(services.filter_map(outside).map(remove))
-        .collect()
+    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.sync.consumed_by_zone);
+    let forwarded = kinds.flat_map(|kind| {
+        let keys = write.after.list_in(kind.name, mesh).into_keys();
+        keys.filter_map(outside)
+            .filter(|stored| kind.sync.is_forwarded() || is_producer_policy(stored))
+    });
+    pruned.chain(forwarded.map(remove)).collect()
 }
 
 /// Validates a change to the zones of a Secret.

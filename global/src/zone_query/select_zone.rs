@@ -85,7 +85,9 @@ fn find_proxy<'a>(
     let all = view.list_in(key.kind.as_str(), &key.mesh);
     let mut in_zone = all.filter(|proxy| proxy.label(label::ZONE) == Some(zone));
     in_zone
-        .find(|proxy| proxy.display_name() == name || proxy.key.name == name)
+        .find(|proxy| {
+            proxy.name_in_zone() == name || proxy.display_name() == name || proxy.key.name == name
+        })
         .map(|found| &**found)
 }
 
@@ -104,7 +106,7 @@ fn name_in_zone(dataplane: &Resource, kind: &str) -> String {
     let name = dataplane.display_name();
     match dataplane.label(label::NAMESPACE) {
         Some(namespace) if kind != "torii" => format!("{name}.{namespace}"),
-        _ => name.to_owned(),
+        _ => dataplane.name_in_zone(),
     }
 }
 

@@ -17,6 +17,7 @@ use torii_kds::scope::SyncOrigin;
 use torii_resource::kinds::{Dataplane, Mesh, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::name::hashed;
+use torii_resource::namespace::is_producer_policy;
 use torii_resource::{Kind as _, KindName, Resource, ResourceKey, ZoneSelection, registry};
 use torii_store::{Change, Proposal, View};
 
@@ -141,7 +142,9 @@ fn enforce_mesh_scope(view: &View, zone: &str, resource: &mut Resource) -> bool 
         mesh.is_none_or(|mesh| ZoneSelection::from_labels(&mesh.labels).contains(zone))
     };
     let kind = registry::by_name(resource.key.kind.as_str());
-    if !kind.is_some_and(|kind| kind.descriptor.sync.is_forwarded()) {
+    if !kind.is_some_and(|kind| kind.descriptor.sync.is_forwarded())
+        && !is_producer_policy(resource)
+    {
         return true;
     }
     if resource.key.kind.as_str() == ZoneIngress::DESCRIPTOR.name

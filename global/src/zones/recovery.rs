@@ -47,7 +47,7 @@ pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, Entry
         prefix_names: false,
     };
     for resource in view.iter().filter(|resource| origin.owns(resource)) {
-        let name = resource.display_name();
+        let name = &resource.name_in_zone();
         // Conversion cannot fail, because every stored kind is known.
         let Ok(mut body) = to_kuma_resource(resource, name, (&resource.labels).into()) else {
             continue;

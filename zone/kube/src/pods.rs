@@ -10,6 +10,7 @@ mod dataplane;
 mod endpoint_slices;
 mod gc;
 mod inbound;
+mod mesh_service;
 mod observed;
 mod other_pods;
 mod ownership;

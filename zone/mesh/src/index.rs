@@ -155,7 +155,7 @@ impl Index {
                 vip_cidrs: Arc::default(),
                 kubernetes_services: KubernetesServices::default(),
             },
-            hostnames: MeshHostnames::default(),
+            hostnames: MeshHostnames::new(zone),
             decode_errors: BTreeMap::new(),
             gateway_addresses: GatewaysByAddress::default(),
             egress_inputs: ResourceSet::default(),

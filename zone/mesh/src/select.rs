@@ -106,6 +106,7 @@ mod tests {
 
     fn new_gateway(name: &str, revision: u64, selectors: &[&[(&str, &str)]]) -> Arc<Gateway> {
         Arc::new(Gateway {
+            display_name: name.into(),
             generated_names: Default::default(),
             last_known_good: None,
             key: ResourceKey::new("MeshGateway", "default", name),

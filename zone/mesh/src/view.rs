@@ -313,13 +313,13 @@ impl OutboundView {
 /// The targets of addresses other than VIPs.
 pub type AddressOutbounds = OrdMap<SocketAddr, AddressTarget>;
 
-/// VIP outbounds by primary hostname.
+/// VIP outbounds by primary hostname, or by lease name for a service with generated hostnames.
 pub type VipOutbounds = OrdMap<Arc<str>, Arc<VipOutbound>>;
 
 /// A hostname with its VIPs and the targets of its ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VipOutbound {
-    /// The primary hostname, followed by its aliases.
+    /// The primary hostname, followed by its aliases. Empty if no generator names the service.
     pub names: Vec<Arc<str>>,
     /// The current VIP, followed by previous ones that clients may have cached.
     pub addresses: Vec<Ipv4Addr>,

@@ -61,7 +61,9 @@ fn plan_ingest(view: &View, transaction: &Transaction) -> IngestPlan {
                 let mut resource = resource.clone();
                 // The global adds this label along with a hashed name. In the zone, it could never
                 // be removed.
-                resource.labels.remove(label::DISPLAY_NAME);
+                if resource.display_name() == resource.key.name {
+                    resource.labels.remove(label::DISPLAY_NAME);
+                }
                 changes.insert(resource.key.clone(), system_change::create(resource));
             }
             continue;

@@ -97,8 +97,13 @@ fn add_to_proxies(status: &Status, kind: &Descriptor, proxies: &mut [Value]) {
             zone?.1.get(format!("{mesh}/{}", name.as_str()?).as_str())
         };
         // A synced copy can have a hash suffix, while its zone reports the original name.
-        let proxy =
-            find(&resource["name"]).or_else(|| find(&resource["labels"][label::DISPLAY_NAME]));
+        let [name, namespace] =
+            [label::DISPLAY_NAME, label::NAMESPACE].map(|key| &resource["labels"][key]);
+        let parts = name.as_str().zip(namespace.as_str());
+        let qualified = Value::from(parts.map(|(name, namespace)| format!("{name}.{namespace}")));
+        let proxy = [&resource["name"], &qualified, name]
+            .into_iter()
+            .find_map(find);
         let state = match (zone, proxy) {
             (_, Some(proxy)) => proxy_state(proxy.state).0,
             (Some((zone, _)), None) if is_zone || zone.reports_proxies() => "no-proxy",

@@ -11,6 +11,7 @@ pub use torii_api_types::hostnames::{
 };
 use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
 use torii_auth::Action;
+use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 use torii_resource::kinds::{Dataplane, ExternalService, Mesh, MeshGateway, VirtualOutbound};
 use torii_resource::tags::SERVICE;
 use torii_resource::{Access, Kind, ParsedResource, ResourceKey};
@@ -21,7 +22,7 @@ use torii_vip::{ConflictReason, HostnameConflict, HostnameProvider, HostnameSour
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::resources::read::{requested_view, with_revision};
-use crate::resources::vip_changes;
+use crate::resources::{service_status, vip_changes};
 use crate::server::json;
 use crate::server::problem::Problem;
 
@@ -38,8 +39,11 @@ pub(crate) async fn read(request: AuthenticatedRequest) -> Result<Response, Prob
     request.require(Action::ReadResource(Access::Open))?;
     let view = requested_view(&request).await?;
     let revision = view.revision();
+    let mode = request.api.mode.clone();
     let hostnames = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
-        list_hostnames(&view)
+        let mut list = list_hostnames(&view);
+        service_status::add_generated_hostnames(&view, &mode, &mut list);
+        list
     })
     .await?;
     Ok(with_revision(
@@ -220,9 +224,11 @@ fn affected_providers(conflict: &HostnameConflict) -> Vec<(&HostnameProvider, St
 fn list_hostnames(view: &View) -> HostnameList {
     let sources = vip_changes::sources(view);
     let leases = vip_changes::leases(view);
-    let meshes = view
-        .list(Mesh::DESCRIPTOR.name)
-        .map(|mesh| mesh.key.name.as_str());
+    let meshes = view.list(Mesh::DESCRIPTOR.name).filter(|mesh| {
+        let settings = mesh.decode::<Mesh>().unwrap_or_default().mesh_services;
+        settings.is_none_or(|settings| settings.mode() != ServicesMode::Exclusive)
+    });
+    let meshes = meshes.map(|mesh| mesh.key.name.as_str());
     let meshes: BTreeSet<&str> = meshes.collect();
     let mut entries: BTreeMap<String, HostnameEntry> = BTreeMap::new();
     let mut ports: BTreeMap<(String, u16, String), Vec<String>> = BTreeMap::new();

@@ -40,8 +40,8 @@ impl<'a> Proxies<'a> {
         // The global control plane stores a zone's Dataplane under a name with a hash suffix, while
         // the zone reports its original (display) name.
         let (zone, name) = match local_zone {
-            "" => (dataplane.label(label::ZONE)?, dataplane.display_name()),
-            local_zone => (local_zone, dataplane.key.name.as_str()),
+            "" => (dataplane.label(label::ZONE)?, dataplane.name_in_zone()),
+            local_zone => (local_zone, dataplane.key.name.clone()),
         };
         // Proxies without a mesh use their kind in place of the mesh.
         let mesh = match dataplane.key.mesh.as_str() {

@@ -15,6 +15,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::resources::pagination::{ListQuery, next_query};
 use crate::resources::plan::require_mesh;
 use crate::resources::precondition::{REVISION_HEADER, etag};
+use crate::resources::service_status::ServiceStatuses;
 use crate::server::problem::{Problem, title};
 use crate::{authn::authz, resources::redact, server::json};
 
@@ -107,7 +108,10 @@ pub(crate) async fn get(
     let resource = view
         .get(&ResourceKey::new(kind.name, mesh, name))
         .ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    let document = format.render(resource, authz::redaction_mode(&request.identity))?;
+    let mut document = format.render(resource, authz::redaction_mode(&request.identity))?;
+    if let Some(statuses) = ServiceStatuses::for_kind(kind, &view, &request.api.mode) {
+        document["status"] = statuses.of(resource);
+    }
     let mut response = json::response(StatusCode::OK, &document);
     response
         .headers_mut()
@@ -136,12 +140,17 @@ pub(crate) async fn list(
         None => query.page(view.list(kind.name).map(Arc::as_ref)),
     };
     let redaction = authz::redaction_mode(&request.identity);
-    let items = page.items.into_iter();
+    let statuses = ServiceStatuses::for_kind(kind, &view, &request.api.mode);
+    let items = page.items.into_iter().map(|item| {
+        let mut document = redact::universal(item, redaction);
+        if let Some(statuses) = &statuses {
+            document["status"] = statuses.of(item);
+        }
+        document
+    });
     let list = ResourceList {
         total: page.total,
-        items: items
-            .map(|item| redact::universal(item, redaction))
-            .collect(),
+        items: items.collect(),
         next: page.next.map(|offset| next_url(request, offset)),
     };
     Ok(with_revision(

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use torii_resource::Kind as _;
 use torii_resource::kinds::{Config, VirtualOutbound};
 use torii_store::{Change, ResourceChange, View};
-use torii_vip::{HostnameSources, VipAllocator, VipDemand, VipLeases, VipTracker};
+use torii_vip::{HostnameSources, SERVICE_KINDS, VipAllocator, VipDemand, VipLeases, VipTracker};
 
 use crate::resources::system_change;
 
@@ -37,6 +37,7 @@ pub fn leases(view: &View) -> VipLeases {
 pub fn affects_vips(changed: &ResourceChange) -> bool {
     VipLeases::is_vip_key(&changed.key)
         || HostnameSources::KINDS.contains(&changed.key.kind.as_str())
+        || SERVICE_KINDS.contains(&changed.key.kind.as_str())
 }
 
 /// Tracks the hostnames in successive store views for a VIP allocator. An update costs time
@@ -94,7 +95,7 @@ impl HostnameTracker {
             let kinds = HostnameSources::KINDS
                 .into_iter()
                 .filter(|kind| *kind != virtual_outbound);
-            for kind in kinds.chain([Config::DESCRIPTOR.name]) {
+            for kind in kinds.chain(SERVICE_KINDS).chain([Config::DESCRIPTOR.name]) {
                 for resource in view.list(kind) {
                     self.tracker.apply_change(None, Some(resource));
                 }

@@ -127,10 +127,14 @@ fn mesh_is_subscribed_first_and_progress_last() {
     assert_eq!(types.last().map(String::as_str), Some(PROGRESS));
     assert!(!types.contains(&"Dataplane".to_owned()) && !types.contains(&"ZoneEgress".to_owned()));
     assert!(types.contains(&"ZoneIngress".to_owned()));
-    // Among the opaque kinds, only policies are subscribed, because users could expect them to have
-    // an effect.
-    assert!(types.contains(&"MeshTrafficPermission".to_owned()));
-    assert!(!types.contains(&"MeshService".to_owned()));
+    for kind in [
+        "MeshTrafficPermission",
+        "MeshService",
+        "MeshMultiZoneService",
+        "HostnameGenerator",
+    ] {
+        assert!(types.contains(&kind.to_owned()), "{kind}");
+    }
     let (opaque, rendered): (Vec<_>, Vec<_>) = global_types().into_iter().partition(|name| {
         let kind = registry::by_name(name.as_str()).unwrap();
         kind.descriptor.is_opaque()

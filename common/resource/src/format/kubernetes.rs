@@ -212,12 +212,18 @@ pub(crate) fn read(
             .into_iter()
             .filter(|(key, _)| ANNOTATION_LABELS.contains(&key.as_str())),
     );
-    let name = read_name(kind, object_meta, options, &mut violations);
+    let (name, namespace) = read_name(kind, object_meta, options, &mut violations);
     let mesh = read_mesh(kind, node, &labels, options, &mut violations);
     let spec = match kind.descriptor.name {
         name if name == Config::DESCRIPTOR.name => read_config_spec(node, &mut violations),
         _ if is_secret(kind) => read_secret_spec(node, &mut violations),
         _ => read_spec(kind, node, options, &mut violations),
+    };
+    let id = (name.as_str(), namespace.as_deref());
+    crate::namespace::set_labels(kind, id, &spec, &mut labels, &mut violations);
+    let name = match namespace {
+        Some(namespace) => format!("{name}.{namespace}"),
+        None => name,
     };
     if violations.is_empty() {
         Ok(ParsedResource {
@@ -249,12 +255,13 @@ fn secret_kind(node: &DocumentNode, violations: &mut Violations) -> Option<&'sta
     }
 }
 
+/// Returns the object's name, and its namespace if that is part of the resource name.
 fn read_name(
     kind: &KindEntry,
     object_meta: &DocumentNode,
     options: &ReadOptions<'_>,
     violations: &mut Violations,
-) -> String {
+) -> (String, Option<String>) {
     let name = metadata::read_required_string(object_meta.get("name"), "metadata.name", violations);
     let namespace = metadata::read_string(
         object_meta.get("namespace"),
@@ -267,9 +274,9 @@ fn read_name(
         || namespace.is_empty()
         || namespace == options.system_namespace
     {
-        name
+        (name, None)
     } else {
-        format!("{name}.{namespace}")
+        (name, Some(namespace))
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Kuma has no such kind, so the spec is JSON and the resource is never synced over KDS.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use schemars::JsonSchema;
@@ -29,6 +29,31 @@ pub struct KubernetesService {
     pub meshes: BTreeSet<String>,
     /// Number of selected pods that do not receive traffic through a sidecar.
     pub other_pods: u32,
+    /// The MeshServices that the zone creates unless `meshServices.mode` is `Disabled`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub mesh_services: Vec<MeshServiceTemplate>,
+}
+
+/// A MeshService derived from a Kubernetes Service (targetref §5.1).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MeshServiceTemplate {
+    /// Mesh of the Service.
+    pub mesh: String,
+    /// Display name.
+    pub name: String,
+    /// Namespace of the Service.
+    pub namespace: String,
+    /// Labels other than those that the zone computes.
+    pub labels: BTreeMap<String, String>,
+    /// The selector and the ports.
+    pub spec: serde_json::Value,
+}
+
+impl MeshServiceTemplate {
+    /// Returns the name of the MeshService in its zone.
+    pub fn resource_name(&self) -> String {
+        format!("{}.{}", self.name, self.namespace)
+    }
 }
 
 /// A TCP port of a Kubernetes Service.

@@ -15,6 +15,7 @@ use torii_resource::{Descriptor, Kind as _, ResourceKey};
 use super::bypass::bypass_warning;
 use super::dataplane::{PodRole, convert_pod};
 use super::endpoint_slices::{SlimSlice, resolve_for_pod};
+use super::mesh_service::mesh_services;
 use super::observed::{SlimPod, SlimService, StringMap};
 use super::other_pods::OtherPods;
 use super::service_addresses::convert_service;
@@ -230,11 +231,19 @@ impl PodCache {
             let mut pods = self.pods.in_namespace(namespace);
             pods.find(|pod| pod.has_address(address))
         });
-        let pods = selected.map(Some).chain(listed);
-        let pods = pods.map(|pod| Some(self.mesh(pod.filter(|pod| pod.has_inbounds())?)));
+        let pods: Vec<_> = selected.map(Some).chain(listed).collect();
+        let proxies: Vec<_> = pods.iter().flatten().copied().collect();
+        let templates = mesh_services(
+            &service,
+            self.namespaces.get(namespace).as_deref(),
+            &proxies,
+        );
+        let pods = pods
+            .into_iter()
+            .map(|pod| Some(self.mesh(pod.filter(|pod| pod.has_inbounds())?)));
         let others = self.other_pods.in_namespace(namespace);
         let others = others.filter(|labels| service.selects(labels));
-        convert_service(&service, pods.chain(others.map(|_| None)))
+        convert_service(&service, pods.chain(others.map(|_| None)), templates)
     }
 
     pub(super) fn pod(&self, (namespace, name): &NamespacedName) -> Option<Arc<SlimPod>> {

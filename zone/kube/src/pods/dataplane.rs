@@ -4,14 +4,17 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
+use torii_resource::labels::ENV_KUBERNETES;
+use torii_resource::meta::label;
 use torii_resource::tags::{PROTOCOL, SERVICE};
 use torii_resource::{Descriptor, Kind as _};
 
 use super::inbound::{PodInbound, build_inbounds};
-use super::observed::{SlimPod, SlimService, StringMap, parse_bool};
+use super::observed::{SlimPod, SlimService, StringMap, parse_bool, user_labels};
 use crate::gateway_instance::resolve_mesh;
 
 const GATEWAY: &str = "kuma.io/gateway";
+const MAX_LABEL_BYTES: usize = 63;
 
 /// Result of converting a pod.
 #[derive(Clone, Debug, PartialEq)]
@@ -99,11 +102,26 @@ pub(super) fn convert_pod<'a>(
     };
     let meta = &pod.metadata;
     let object = json!({
-        "metadata": { "name": meta.name, "namespace": meta.namespace },
+        "metadata": { "name": meta.name, "namespace": meta.namespace, "labels": dataplane_labels(pod) },
         "mesh": pod.mesh(namespace),
         "spec": spec,
     });
     PodRole::Proxy(object, warning)
+}
+
+/// Returns the labels by which policies select the pod's Dataplane (targetref §1.3).
+fn dataplane_labels(pod: &SlimPod) -> StringMap {
+    let mut labels = user_labels(pod.labels());
+    let mut set = |key: &str, value: &str| labels.insert(key.to_owned(), value.to_owned());
+    set(label::DISPLAY_NAME, &pod.name_any());
+    set(label::NAMESPACE, pod.namespace_name());
+    set(label::ENV, ENV_KUBERNETES);
+    // The name of a service account can be longer than a label value.
+    let account = &pod.spec.service_account_name;
+    if (1..=MAX_LABEL_BYTES).contains(&account.len()) {
+        set("k8s.kuma.io/service-account", account);
+    }
+    labels
 }
 
 fn dataplane_spec<'a>(

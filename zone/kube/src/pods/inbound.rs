@@ -22,6 +22,8 @@ const TCP: &str = "tcp";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PodInbound {
     port: u32,
+    /// Name of the container port, or empty.
+    name: String,
     /// Set if the inbound is not at the Dataplane's address.
     address: Option<String>,
     pub(super) tags: Tags,
@@ -33,6 +35,9 @@ impl PodInbound {
     /// Returns the inbound in Dataplane format.
     pub(super) fn to_document(&self) -> Value {
         let mut document = json!({ "port": self.port, "tags": self.tags });
+        if !self.name.is_empty() {
+            document["name"] = self.name.as_str().into();
+        }
         if let Some(address) = &self.address {
             document["address"] = address.as_str().into();
         }
@@ -83,6 +88,7 @@ pub(super) fn build_inbounds<'a>(
             let ignores_readiness = service.spec.publish_not_ready_addresses;
             let inbound = PodInbound {
                 port: number,
+                name: port_name(container, number),
                 address: None,
                 tags: inbound_tags(pod, service, (port.port, protocol)),
                 ready: match ignores_readiness && !pod.is_terminating() && !pod.is_marked_unready()
@@ -125,6 +131,7 @@ fn serviceless_inbound(pod: &SlimPod) -> PodInbound {
     tags.insert(INSTANCE.to_owned(), pod.name_any());
     PodInbound {
         port: Dataplane::SERVICELESS_PORT,
+        name: String::new(),
         address: None,
         tags,
         ready: readiness(pod, None),
@@ -153,6 +160,7 @@ fn container_ports(
             }
             let mut inbound = PodInbound {
                 port,
+                name: port_name(Some(container), port),
                 ready: readiness(pod, Some(container)),
                 ..first.clone()
             };
@@ -161,6 +169,13 @@ fn container_ports(
         }
     }
     inbounds
+}
+
+/// Returns the name that `container` declares for a TCP port, or an empty string.
+fn port_name(container: Option<&SlimContainer>, number: u32) -> String {
+    let mut ports = container.into_iter().flat_map(|container| &container.ports);
+    let port = ports.find(|port| port.container_port == number && is_tcp(&port.protocol));
+    port.map(|port| port.name.clone()).unwrap_or_default()
 }
 
 /// Returns whether connections to `port` bypass the pod's sidecar.
@@ -259,7 +274,10 @@ fn inbound_tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, 
 /// # Errors
 /// Fails if the annotation names an unknown protocol, which would make the control plane reject the
 /// whole Dataplane.
-fn resolve_protocol(service: &SlimService, port: &SlimServicePort) -> Result<String, String> {
+pub(super) fn resolve_protocol(
+    service: &SlimService,
+    port: &SlimServicePort,
+) -> Result<String, String> {
     let supported = |name: &str| {
         let name = name.to_lowercase();
         PROTOCOLS.contains(&name.as_str()).then_some(name)

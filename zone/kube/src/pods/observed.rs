@@ -27,13 +27,14 @@ pub(super) struct SlimPod {
     pub(super) status: SlimPodStatus,
 }
 
-/// Containers and scheduling gates of a pod.
+/// Containers, scheduling gates and service account of a pod.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimPodSpec {
     pub(super) containers: Vec<SlimContainer>,
     pub(super) init_containers: Vec<SlimContainer>,
     pub(super) scheduling_gates: Vec<PodSchedulingGate>,
+    pub(super) service_account_name: String,
 }
 
 /// A container.
@@ -176,6 +177,14 @@ pub(super) fn slim_metadata<'de, D: Deserializer<'de>>(
         domains.iter().any(|suffix| domain.ends_with(suffix))
     });
     Ok(meta)
+}
+
+/// Returns the labels of an object that its resource inherits. Those of Kuma and Torii are left
+/// out, because they decide the resource's zone, namespace and owner.
+pub(super) fn user_labels(labels: &StringMap) -> StringMap {
+    let mut labels = labels.clone();
+    labels.retain(|key, _| !key.contains("kuma.io/") && !key.starts_with("torii.io/"));
+    labels
 }
 
 /// Parses a boolean label or annotation with the values that Kuma accepts. Any other value is an

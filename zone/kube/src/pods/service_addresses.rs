@@ -5,21 +5,39 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde_json::{Value, json};
-use torii_resource::kinds::{KubernetesService, KubernetesServicePort};
+use torii_resource::kinds::{KubernetesService, KubernetesServicePort, MeshServiceTemplate};
 use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
 
 use super::observed::{SlimService, is_tcp};
 
-/// Returns the KubernetesService object of a Service, or `None` if kube-proxy keeps routing it.
+/// Returns the KubernetesService object of a Service, or `None` if kube-proxy keeps routing it and it
+/// has no MeshServices.
 ///
 /// `pods` has an item for each endpoint of the Service: its mesh if it is a pod that receives traffic
-/// through a sidecar, otherwise `None`. A headless Service needs no object, because its names
-/// resolve to pod addresses, which the Dataplanes contain.
+/// through a sidecar, otherwise `None`.
 pub(super) fn convert_service(
     service: &SlimService,
     pods: impl Iterator<Item = Option<String>>,
+    mesh_services: Vec<MeshServiceTemplate>,
 ) -> Option<Value> {
+    let routed = routed_addresses(service, pods);
+    if routed.is_none() && mesh_services.is_empty() {
+        return None;
+    }
+    let (meta, labels) = (&service.metadata, json!({ label::ORIGIN: ORIGIN_ZONE }));
+    Some(json!({
+        "metadata": { "name": meta.name, "namespace": meta.namespace, "labels": labels },
+        "spec": KubernetesService { mesh_services, ..routed.unwrap_or_default() },
+    }))
+}
+
+/// Returns the addresses that the mesh routes. A headless Service has none, because its names
+/// resolve to pod addresses, which the Dataplanes contain.
+fn routed_addresses(
+    service: &SlimService,
+    pods: impl Iterator<Item = Option<String>>,
+) -> Option<KubernetesService> {
     let spec = &service.spec;
     // An invalid annotation is reported when the Service's pods are converted.
     if service.is_external_name() || service.is_ignored() == Ok(true) {
@@ -54,14 +72,7 @@ pub(super) fn convert_service(
     }
     // A Service that selects no pods is kept, because another zone may have its endpoints.
     let may_be_remote = !spec.selector.is_empty() && converted.other_pods == 0;
-    let meta = &service.metadata;
-    (!converted.meshes.is_empty() || may_be_remote).then(|| {
-        let labels = json!({ label::ORIGIN: ORIGIN_ZONE });
-        json!({
-            "metadata": { "name": meta.name, "namespace": meta.namespace, "labels": labels },
-            "spec": converted,
-        })
-    })
+    (!converted.meshes.is_empty() || may_be_remote).then_some(converted)
 }
 
 /// Skips the values that are not addresses: `None`, and the empty IP of a balancer with a hostname.

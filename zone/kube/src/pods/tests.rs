@@ -1,5 +1,6 @@
 mod addresses;
 mod endpoint_slices;
+mod mesh_services;
 
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;

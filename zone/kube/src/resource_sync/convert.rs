@@ -7,8 +7,9 @@ use torii_api_types::status::ResourceScope;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::format::{self, ReadOptions, Strictness};
 use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
+use torii_resource::labels::{ENV_KUBERNETES, MANAGED_BY_KUBERNETES};
 use torii_resource::meta::label;
-use torii_resource::{Descriptor, Kind as _, ResourceKey};
+use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
 
 use crate::crds;
 
@@ -38,13 +39,16 @@ pub(crate) struct ConvertedObject {
     pub(crate) uid: String,
 }
 
-/// Returns `true` for a pod-owned Dataplane left behind by a Kuma control plane. The pod controller
-/// writes Dataplanes for pods, so syncing these too would make the two controllers overwrite each
+/// Returns `true` for a Dataplane or MeshService that a Kuma control plane generated from a pod or
+/// Service. Torii generates its own, so syncing these too would make two writers overwrite each
 /// other.
-pub(super) fn is_pod_dataplane(kind: &Descriptor, object: &Value) -> bool {
+pub(super) fn is_generated_by_kuma(kind: &Descriptor, object: &Value) -> bool {
     let owners = object["metadata"]["ownerReferences"].as_array();
-    kind.name == Dataplane::DESCRIPTOR.name
-        && owners.is_some_and(|owners| owners.iter().any(|owner| owner["kind"] == "Pod"))
+    let mut owners = owners.into_iter().flatten();
+    match kind.name {
+        "MeshService" => object["metadata"]["labels"][label::MANAGED_BY] == MANAGED_BY_KUBERNETES,
+        name => name == Dataplane::DESCRIPTOR.name && owners.any(|owner| owner["kind"] == "Pod"),
+    }
 }
 
 impl ConvertedObject {
@@ -75,6 +79,12 @@ impl ConvertedObject {
         };
         let mut labels = to_map(&meta["labels"]);
         labels.insert(CLUSTER_LABEL.to_owned(), origin.cluster.clone().into());
+        // References name this namespace, not Kuma's. The control plane labels the objects of other
+        // namespaces itself.
+        if kind.is_opaque() && kind.scope == Scope::Mesh && meta["namespace"] == origin.namespace {
+            labels.insert(label::NAMESPACE.to_owned(), meta["namespace"].clone());
+            labels.insert(label::ENV.to_owned(), ENV_KUBERNETES.into());
+        }
         metadata.insert("labels".to_owned(), json!(labels));
         let mut annotations = to_map(&meta["annotations"]);
         annotations.retain(|key, _| key.contains("kuma.io/") || key == label::ZONES);

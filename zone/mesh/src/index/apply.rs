@@ -23,6 +23,10 @@ impl Index {
             return;
         }
         let kind = key.kind.as_str();
+        if kind == torii_vip::GENERATOR_KIND {
+            let error = self.hostnames.generator_error(&key.name);
+            return self.record_decode_result(key, error.map_or(Ok(()), Err), affected);
+        }
         if kind == kinds::KubernetesService::DESCRIPTOR.name {
             let result = self.put_kubernetes_service(key, resource);
             return self.record_decode_result(key, result, affected);

@@ -2,6 +2,7 @@
 //!
 //! VIPs are allocated elsewhere. A hostname does not resolve until it has one.
 
+mod generated;
 mod invalidation;
 
 use std::borrow::Cow;
@@ -15,7 +16,7 @@ use torii_resource::kinds::VirtualOutbound;
 use torii_resource::{CompactMap, Resource, ResourceKey};
 use torii_vip::{
     ActiveVipCidrs, HostnameConflict, HostnameProvider, HostnameSources, HostnameTable,
-    VipAllocator, VipLeases, validation,
+    VipAllocator, VipLeases, service_lease_name, validation,
 };
 
 use crate::index::mesh::MeshIndex;
@@ -23,6 +24,7 @@ use crate::index::tables::{CrossMeshContext, Tables};
 use crate::model::{RemoteService, SidecarProxy};
 use crate::view::{MissingSecretPolicy, VipOutbound, VipOutbounds, VipTarget};
 
+use generated::GeneratedHostnames;
 pub(super) use invalidation::HostnameChanges;
 use invalidation::{HostnameGroup, HostnameVariants};
 
@@ -35,6 +37,10 @@ pub enum UnresolvedReason {
     NotReachable(HostnameProvider),
     /// The claim to the hostname was rejected.
     Conflict(HostnameConflict),
+    /// The hostname is generated for this service, which has no VIP yet.
+    ServiceWithoutVip(ResourceKey),
+    /// The hostname is generated for this service, which the proxy is not allowed to reach.
+    ServiceNotReachable(ResourceKey),
 }
 
 impl fmt::Display for UnresolvedReason {
@@ -49,6 +55,14 @@ impl fmt::Display for UnresolvedReason {
             Self::NotReachable(provider) => write!(
                 f,
                 "it belongs to {provider}, which is not in the proxy's transparentProxying.reachableServices"
+            ),
+            Self::ServiceWithoutVip(service) => write!(
+                f,
+                "it belongs to {service}, which has no VIP yet; allocation takes a few seconds unless the zone's --vip-cidr is full"
+            ),
+            Self::ServiceNotReachable(service) => write!(
+                f,
+                "it belongs to {service}, which has no ports or is not in the proxy's transparentProxying.reachableBackends"
             ),
             Self::Conflict(conflict) => write!(
                 f,
@@ -67,14 +81,27 @@ pub(super) struct MeshHostnames {
     stale: HostnameChanges,
     /// Spelling variants of the known hostnames.
     variants: HostnameVariants,
+    generated: GeneratedHostnames,
     /// Only for meshes in which applications use VIPs.
     by_mesh: BTreeMap<String, AllocatedHostnames>,
 }
 
 impl MeshHostnames {
-    /// Applies a change of a lease or of the VIP CIDRs. Returns `false` for other resources and if
-    /// nothing changed.
+    pub(super) fn new(zone: &str) -> Self {
+        Self {
+            generated: GeneratedHostnames::new(zone),
+            ..Self::default()
+        }
+    }
+
+    /// Returns why a HostnameGenerator is unusable, if it is.
+    pub(super) fn generator_error(&self, name: &str) -> Option<String> {
+        self.generated.table.generator_error(name).cloned()
+    }
+
+    /// Applies a resource change. Returns whether a lease or the VIP CIDRs changed.
     pub(super) fn apply(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
+        self.generated.apply(key, resource);
         let before = self.leases.hostname_for_key(key).cloned();
         let changed = self.leases.apply(key, resource);
         if changed {
@@ -83,18 +110,23 @@ impl MeshHostnames {
             if names.is_empty() {
                 // The CIDRs changed, which affects every hostname.
                 self.stale.add(HostnameChanges::all());
+                self.generated.invalidate_all();
             }
-            names.iter().for_each(|name| self.stale.add_host(name));
+            for name in &names {
+                self.stale.add_host(name);
+                self.generated.invalidate(name);
+            }
         }
         changed
     }
 
-    /// Returns the keys of all leases and of the VIP CIDRs.
+    /// Returns the keys of all leases, of the VIP CIDRs and of the HostnameGenerators.
     pub(super) fn keys(&self) -> impl Iterator<Item = ResourceKey> {
         let leases = self.leases.iter();
         leases
             .map(|(address, _)| VipLeases::key(address))
             .chain([ActiveVipCidrs::key()])
+            .chain(self.generated.table.generator_keys())
     }
 
     /// Returns the active VIP CIDRs.
@@ -110,6 +142,38 @@ impl MeshHostnames {
     /// Recomputes the stale hostnames. Returns, by mesh, the services whose hostnames or VIPs
     /// changed.
     pub(super) fn refresh(
+        &mut self,
+        meshes: &BTreeMap<String, MeshIndex>,
+        context: &CrossMeshContext,
+    ) -> BTreeMap<String, BTreeSet<Arc<str>>> {
+        let known: BTreeSet<String> = self.by_mesh.keys().cloned().collect();
+        let mut changed = self.refresh_tagged(meshes, context);
+        if self.by_mesh.keys().any(|mesh| !known.contains(mesh)) {
+            self.generated.invalidate_all();
+        }
+        let stale = self.generated.take_stale();
+        let mut leases = Cow::Borrowed(&self.leases);
+        if context.missing_secrets == MissingSecretPolicy::Placeholder {
+            let names = stale.iter().map(|(lease, _)| lease.clone());
+            allocate_offline(&mut leases, &names.collect());
+        }
+        for (lease, mesh) in stale {
+            let Some((allocated, index)) = self.by_mesh.get_mut(&mesh).zip(meshes.get(&mesh))
+            else {
+                continue;
+            };
+            let outbound = self
+                .generated
+                .outbound(&lease, &leases, &index.tables().catalog);
+            if allocated.all.get(&lease).map(Arc::as_ref) != outbound.as_ref() {
+                allocated.put(lease, outbound, changed.entry(mesh).or_default());
+            }
+        }
+        changed
+    }
+
+    /// Like [`Self::refresh`], for the hostnames that are not generated by HostnameGenerators.
+    fn refresh_tagged(
         &mut self,
         meshes: &BTreeMap<String, MeshIndex>,
         context: &CrossMeshContext,
@@ -200,6 +264,13 @@ impl MeshHostnames {
         meshes: &BTreeMap<String, MeshIndex>,
         context: &CrossMeshContext,
     ) -> Option<UnresolvedReason> {
+        if let Some(key) = self.generated.table.owner(mesh, name) {
+            let lease = service_lease_name(self.generated.table.service(key)?)?;
+            return Some(match self.leases.addresses(&lease).next() {
+                Some(_) => UnresolvedReason::ServiceNotReachable(key.clone()),
+                None => UnresolvedReason::ServiceWithoutVip(key.clone()),
+            });
+        }
         let (sources, leases) = sources_and_leases(&self.leases, meshes, context, None);
         let table = sources.hostname_table(mesh);
         let entry = table.names().iter().find(|(primary, entry)| {
@@ -217,6 +288,14 @@ impl MeshHostnames {
         let mut conflicts = table.conflicts().iter();
         let matching = conflicts.find(|conflict| conflict.name.eq_ignore_ascii_case(name));
         matching.cloned().map(UnresolvedReason::Conflict)
+    }
+}
+
+/// Gives each of `names` that has no VIP its first free candidate.
+fn allocate_offline(leases: &mut Cow<'_, VipLeases>, names: &BTreeSet<Arc<str>>) {
+    let missing = leases.plan(VipAllocator::Global, names, Timestamp::UNIX_EPOCH);
+    for (address, lease) in missing.changes {
+        leases.to_mut().put(address, lease);
     }
 }
 
@@ -245,11 +324,7 @@ fn sources_and_leases<'a>(
     let mut sources = collect_sources(meshes, context, scope);
     let mut leases = Cow::Borrowed(leases);
     if context.missing_secrets == MissingSecretPolicy::Placeholder {
-        let allocator = VipAllocator::Global;
-        let missing = leases.plan(allocator, &sources.names(), Timestamp::UNIX_EPOCH);
-        for (address, lease) in missing.changes {
-            leases.to_mut().put(address, lease);
-        }
+        allocate_offline(&mut leases, &sources.names());
     }
     match scope {
         Some(scope) => {
@@ -340,7 +415,12 @@ impl AllocatedHostnames {
     ) -> BTreeSet<Arc<str>> {
         let mut removed: BTreeSet<Arc<str>> = match scope {
             Some(scope) => scope.clone(),
-            None => self.all.keys().cloned().collect(),
+            None => self
+                .all
+                .keys()
+                .filter(|name| !name.contains('/'))
+                .cloned()
+                .collect(),
         };
         let mut services = BTreeSet::new();
         for (name, outbound) in

@@ -181,3 +181,35 @@ fn legacy_zone_name_prefix_round_trips() {
         BTreeSet::from([WireKey::new("m", "dp.x")])
     );
 }
+
+#[test]
+fn only_producer_policies_are_forwarded_to_other_zones() {
+    let own = r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"MeshService","name":"shop"}}]}"#;
+    let mesh_wide = r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"Mesh"}}]}"#;
+    for (role, spec, variant, forwarded) in [
+        ("producer", own, Variant::Torii, true),
+        ("producer", own, Variant::Hashed, true),
+        ("producer", own, Variant::HashedTargeted, false),
+        ("producer", mesh_wide, Variant::Torii, false),
+        ("system", own, Variant::Torii, false),
+    ] {
+        let labels = [
+            (ORIGIN, "zone"),
+            (ZONE_LABEL, "east"),
+            (label::NAMESPACE, "sales"),
+            (label::POLICY_ROLE, role),
+        ];
+        let mut policy = resource("MeshTimeout", "m", "t", &labels);
+        policy.spec = spec.into();
+        let scope = SyncScope::ToZone {
+            variant,
+            public_key: |_| None,
+        };
+        let source = scope.entry(&policy).map(|entry| entry.zone);
+        assert_eq!(
+            source,
+            forwarded.then(|| Some("east".into())),
+            "{role} {spec} {variant:?}"
+        );
+    }
+}

@@ -8,7 +8,7 @@ use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use super::{ObjectId, SyncState};
 use crate::cluster::{Guarded, GuardedEvent, namespaced_name};
-use crate::resource_sync::convert::is_pod_dataplane;
+use crate::resource_sync::convert::is_generated_by_kuma;
 use crate::resource_sync::secret_type::{MESH_SECRET_TYPE, TLS_SECRET_TYPE};
 
 const SECRET: &Descriptor = &Secret::DESCRIPTOR;
@@ -52,7 +52,7 @@ impl SyncState {
                 }
                 if kind.name == SECRET.name {
                     self.on_secret(&id, object);
-                } else if is_pod_dataplane(kind, &object) {
+                } else if is_generated_by_kuma(kind, &object) {
                     self.remove(&id);
                 } else {
                     self.upsert(kind, object);
