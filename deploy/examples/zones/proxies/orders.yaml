@@ -3,6 +3,8 @@
 type: Dataplane
 mesh: stock
 name: orders-west
+labels:
+  app: orders
 networking:
   address: 127.0.0.22
   inbound:

@@ -1,53 +1,164 @@
-//! Compares the gateway configuration for targetRef policies with Kuma's golden files, in the parts
-//! that each case is about.
+//! Compares the gateway configuration for targetRef policies with Kuma's golden files.
+//!
+//! Kuma ran only one policy for each case, so every field that it has must be in ours, which may
+//! have more. Only the resource types and fields that the case is about are compared.
 
-use serde_json::{Map, Value};
+use std::path::Path;
+
+use serde_json::{Map, Value, json};
 
 use torii_mesh::{Index, ProxyId};
 use torii_render::{TypeUrl, render_gateway};
 
 use crate::support::{changes, parse_resources, resources_as_json};
 
+/// Fields that are not compared, by the end of their path, with the reason.
+const IGNORED: &[(&str, &str)] = &[
+    ("routes[].name", "Torii names a route by its source"),
+    (".edsClusterConfig", "not affected by policies"),
+    (".rds", "not affected by policies"),
+    (".sdsConfig", "not affected by policies"),
+    (".httpFilters", "see the conformance tests"),
+];
+
 #[test]
 #[ignore = "needs Kuma recordings"]
-fn dump() {
-    for entry in std::fs::read_dir(torii_testing::shared().join("golden/targetref")).unwrap() {
-        let dir = entry.unwrap().path();
-        let Ok(inputs) = std::fs::read_to_string(dir.join("inputs.yaml")) else {
-            continue;
+fn gateway_has_what_kuma_renders_for_each_policy() {
+    let cases = std::fs::read_dir(torii_testing::shared().join("golden/targetref")).unwrap();
+    let mut cases: Vec<_> = cases.map(|entry| entry.unwrap().path()).collect();
+    cases.retain(|path| path.is_dir());
+    cases.sort();
+    assert!(!cases.is_empty());
+    let differences: Vec<_> = cases.iter().flat_map(|dir| compare_case(dir)).collect();
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+fn compare_case(dir: &Path) -> Vec<String> {
+    let read = |name: &str| std::fs::read_to_string(dir.join(name)).unwrap();
+    let case: Value = serde_json::from_str(&read("case.json")).unwrap();
+    let expected: Value = serde_saphyr::from_str(&read("expected.yaml")).unwrap();
+    let has_zone = read("expected.yaml").contains("test-zone");
+    let mut index = Index::new(if has_zone { "test-zone" } else { "" }).with_placeholders();
+    let (resources, _) = parse_resources(&read("inputs.yaml"));
+    index.apply(changes(&resources));
+    let id = ProxyId {
+        mesh: "default".to_owned(),
+        name: "sample-gateway".to_owned(),
+    };
+    let rendered = render_gateway(&index.view(&id).unwrap());
+    let mut found = Vec::new();
+    for subject in case["look_at"].as_array().unwrap() {
+        let subject = subject.as_str().unwrap();
+        let (section, fields) = subject.split_once(": ").unwrap_or((subject, ""));
+        let type_url = match section {
+            "Listeners" => TypeUrl::Listener,
+            "Routes" => TypeUrl::Route,
+            "Clusters" => TypeUrl::Cluster,
+            "Endpoints" => TypeUrl::Endpoint,
+            other => panic!("{dir:?}: unknown section {other}"),
         };
-        let zone = if inputs.contains("test-zone") {
-            "test-zone"
-        } else {
-            ""
-        };
-        let mut index = Index::new(zone).with_placeholders();
-        index.apply(changes(&parse_resources(&inputs).0));
-        let id = ProxyId {
-            mesh: "default".to_owned(),
-            name: "sample-gateway".to_owned(),
-        };
-        let rendered = render_gateway(&index.view(&id).unwrap());
-        let mut all = Map::new();
-        for (name, type_url) in [
-            ("Clusters", TypeUrl::Cluster),
-            ("Listeners", TypeUrl::Listener),
-            ("Routes", TypeUrl::Route),
-            ("Endpoints", TypeUrl::Endpoint),
-        ] {
-            all.insert(
-                name.to_owned(),
-                resources_as_json(&rendered.resources, type_url).into(),
+        let actual = resources_as_json(&rendered.resources, type_url);
+        let actual: Vec<_> = actual.values().map(normalize).collect();
+        for (name, expected) in expected[section]["Resources"].as_object().unwrap() {
+            let expected = normalize(expected);
+            let path = format!("{}: {name}", dir.file_name().unwrap().display());
+            // Names may differ, so the closest resource counts.
+            let all = actual.iter().map(|actual| {
+                let mut found = Vec::new();
+                compare(&path, &expected, actual, &mut found);
+                found.retain(|line| is_about(fields, line));
+                found
+            });
+            found.extend(
+                all.min_by_key(Vec::len)
+                    .unwrap_or_else(|| vec![format!("{path} is missing")]),
             );
         }
-        all.insert("errors".to_owned(), format!("{:?}", rendered.errors).into());
-        std::fs::write(
-            std::env::temp_dir().join(format!(
-                "golden-{}.json",
-                dir.file_name().unwrap().display()
-            )),
-            Value::from(all).to_string(),
-        )
-        .unwrap();
+    }
+    found
+}
+
+/// Returns whether a difference concerns `fields`, which lists Envoy field names or is prose.
+fn is_about(fields: &str, difference: &str) -> bool {
+    let names: Vec<_> = fields
+        .split(", ")
+        .map(|name| name.rsplit('.').next().unwrap())
+        .collect();
+    let is_prose = fields.is_empty()
+        || names
+            .iter()
+            .any(|name| name.contains(' ') || *name == "localities");
+    is_prose
+        || names
+            .iter()
+            .any(|name| difference.contains(&format!(".{name}")))
+}
+
+/// Removes the hashes from cluster names, and gives weighted clusters one form.
+fn normalize(value: &Value) -> Value {
+    match value {
+        Value::String(text) => match text.rsplit_once('-') {
+            Some((name, hash)) if hash.len() == 16 && u64::from_str_radix(hash, 16).is_ok() => {
+                name.into()
+            }
+            _ => value.clone(),
+        },
+        Value::Array(items) => items.iter().map(normalize).collect(),
+        Value::Object(fields) => {
+            let fields = fields.iter().map(|(name, value)| match name.as_str() {
+                "cluster" => ("backends".to_owned(), json!([[normalize(value), 100]])),
+                "weightedClusters" => {
+                    let clusters = value["clusters"].as_array().unwrap();
+                    let weight = |cluster: &Value| cluster["weight"].as_u64().unwrap();
+                    let total: u64 = clusters.iter().map(weight).sum();
+                    let shares = clusters
+                        .iter()
+                        .map(|one| json!([normalize(&one["name"]), 100 * weight(one) / total]));
+                    ("backends".to_owned(), shares.collect())
+                }
+                _ => (name.clone(), normalize(value)),
+            });
+            fields.collect::<Map<_, _>>().into()
+        }
+        _ => value.clone(),
+    }
+}
+
+/// Adds a line for each value of `expected` that `actual` lacks. Lists must have the expected items
+/// in the same order, and may have others between them.
+fn compare(path: &str, expected: &Value, actual: &Value, found: &mut Vec<String>) {
+    if IGNORED.iter().any(|(suffix, _)| path.ends_with(suffix)) {
+        return;
+    }
+    match expected {
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                compare(&format!("{path}.{name}"), field, &actual[name], found);
+            }
+        }
+        Value::Array(items) => {
+            let mut rest = actual.as_array().map_or(&[][..], Vec::as_slice);
+            for item in items {
+                let candidates =
+                    rest.iter()
+                        .chain([&Value::Null])
+                        .enumerate()
+                        .map(|(index, actual)| {
+                            let mut found = Vec::new();
+                            compare(&format!("{path}[]"), item, actual, &mut found);
+                            (index, found)
+                        });
+                let (index, closest) = candidates.min_by_key(|(_, found)| found.len()).unwrap();
+                rest = rest.get(index + 1..).unwrap_or_default();
+                found.extend(closest);
+            }
+        }
+        // Envoy's JSON omits default values.
+        _ if actual.is_null() && [json!(false), json!(0), json!("0s")].contains(expected) => {}
+        _ if expected == actual
+            || expected
+                .as_f64()
+                .is_some_and(|n| Some(n) == actual.as_f64()) => {}
+        _ => found.push(format!("{path} is {actual}, not {expected}")),
     }
 }
