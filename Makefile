@@ -58,6 +58,7 @@ make test-NAME   run a longer test suite:
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
+  targetref      Kuma's recorded answers for the Mesh* policies, with real Envoys (CASES=dir, CASE=name)
   kubernetes     build the images and run the chart on real clusters (needs root, apt and micromamba;
                  SCENARIOS='a b' selects scenarios, and SCENARIOS=main those of CI)
   kubernetes-api run torii-kube against a real API server (needs micromamba)
@@ -75,6 +76,7 @@ make bench-NAME  run one benchmark:
   wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
+  targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
   compare        propagation latency and zone memory against an older commit (OLD=commit)
