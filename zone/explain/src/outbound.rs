@@ -354,6 +354,18 @@ fn trace_endpoints(
         // sidecar to enforce one.
         (None, Some(_)) => None,
         (None, None) if info.kind == UpstreamKind::External => None,
+        // TrafficPermissions do not apply to a MeshExternalService.
+        (None, None)
+            if info.kind == UpstreamKind::Egress
+                && upstreams.backends.contains_key(share.service()) =>
+        {
+            let reason =
+                "denied because the Mesh sets routing.defaultForbidMeshExternalServiceAccess";
+            upstreams
+                .mesh
+                .forbids_external_services()
+                .then(|| reason.to_owned())
+        }
         (None, None) => denial_reason(&context.view, &endpoints),
     };
     let failure = || observed.backend_failure(share.service(), endpoints.iter().copied());

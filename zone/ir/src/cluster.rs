@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use torii_resource::CompactMap;
+use torii_resource::kinds::mesh_external_service::ExternalTlsVersions;
 
 use crate::{
     Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretString, Source, Timeouts, is_default,
@@ -97,10 +98,20 @@ pub struct MeshTls {
     pub own_mesh: Arc<str>,
     /// The mesh whose CA signs the peer's certificate.
     pub peer_mesh: Arc<str>,
-    /// The SPIFFE ID that the peer must have.
-    pub peer_id: String,
+    /// The peer's SPIFFE ID must match one of these. Never empty.
+    pub peer_ids: Vec<SanMatch>,
     /// At most 255 bytes.
     pub sni: String,
+}
+
+/// Matches a subject alternative name in a certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SanMatch {
+    /// The whole name.
+    Exact(String),
+    /// The start of the name. Not empty.
+    Prefix(String),
 }
 
 /// An endpoint outside the mesh. Its host may be a DNS name.
@@ -109,6 +120,10 @@ pub struct ExternalEndpoint {
     /// With TLS, its tags are unique in the cluster.
     #[serde(flatten)]
     pub endpoint: Endpoint,
+    /// The endpoint gets traffic when those with lower values are unhealthy. Starts at 0 and has no
+    /// gaps within a cluster.
+    #[serde(skip_serializing_if = "is_default")]
+    pub failover_order: u32,
     /// `None` means plaintext.
     #[serde(skip_serializing_if = "is_default")]
     pub tls: Option<OriginateTls>,
@@ -123,6 +138,9 @@ pub struct OriginateTls {
     /// Whether the server may renegotiate the session.
     #[serde(skip_serializing_if = "is_default")]
     pub allow_renegotiation: bool,
+    /// The allowed protocol versions.
+    #[serde(skip_serializing_if = "is_default")]
+    pub versions: ExternalTlsVersions,
     /// If `None`, the server is not verified.
     pub validation: Option<ServerValidation>,
     /// The certificate that the proxy presents.
@@ -139,6 +157,9 @@ pub struct ServerValidation {
     pub ca: Option<SecretString>,
     /// The DNS name or IP address that the certificate must have. If `None`, any is accepted.
     pub subject_name: Option<String>,
+    /// Names that are accepted in place of `subject_name`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub alt_names: Vec<SanMatch>,
 }
 
 /// A load balancing algorithm other than round robin.

@@ -36,7 +36,7 @@ mod value;
 pub use torii_resource::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
 
 pub use cluster::{
-    Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, OriginateTls, Protocol,
+    Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, OriginateTls, Protocol, SanMatch,
     ServerValidation, Upstream,
 };
 pub use diagnostics::{Diagnostic, DiagnosticLocation, Diagnostics};

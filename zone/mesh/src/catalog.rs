@@ -4,12 +4,14 @@
 //! Each port has a generated service name, which destinations use as their `kuma.io/service` tag.
 //! Clusters and invalidation therefore work the same way for these services and for service tags.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags};
-use torii_resource::targetref::{BackendRef, Destination, ResourceIdentity, TargetKind};
+use torii_resource::targetref::{BackendRef, Destination, ResourceIdentity, TargetKind, TargetRef};
 use torii_resource::{Resource, ResourceKey, Stamp};
 
 use crate::protocol::Protocol;
@@ -70,6 +72,11 @@ impl CatalogPort {
             protocol,
         }
     }
+
+    /// Orders the ports of older resources first.
+    fn age(&self) -> impl Ord + use<'_> {
+        (self.created.time, &self.key)
+    }
 }
 
 /// The ports of all services of one mesh. Cheap to clone and to compare.
@@ -77,8 +84,8 @@ impl CatalogPort {
 pub struct ServiceCatalog {
     by_service: OrdMap<Arc<str>, Arc<CatalogPort>>,
     by_key: OrdMap<ResourceKey, Vec<Arc<CatalogPort>>>,
-    /// By display name and generated name.
-    by_name: OrdMap<(String, Arc<str>), Arc<CatalogPort>>,
+    /// The resources with each display name.
+    by_name: OrdMap<String, BTreeSet<ResourceKey>>,
 }
 
 impl ServiceCatalog {
@@ -88,21 +95,56 @@ impl ServiceCatalog {
         if self.ports_of(key) == ports {
             return false;
         }
-        let name = |port: &CatalogPort| (port.identity.name.clone(), port.service.clone());
-        for old in self.by_key.remove(key).into_iter().flatten() {
-            if self.get(&old.service).is_some_and(|port| port.key == *key) {
-                self.by_service.remove(&old.service);
-                self.by_name.remove(&name(&old));
-            }
+        let before = self.by_key.remove(key).unwrap_or_default();
+        if let Some(name) = before.first().map(|port| &port.identity.name)
+            && let Some(keys) = self.by_name.get_mut(name)
+            && keys.remove(key)
+            && keys.is_empty()
+        {
+            self.by_name.remove(name);
         }
-        for port in &ports {
-            self.by_service.insert(port.service.clone(), port.clone());
-            self.by_name.insert(name(port), port.clone());
+        if let Some(first) = ports.first() {
+            let keys = self.by_name.entry(first.identity.name.clone());
+            keys.or_default().insert(key.clone());
+            self.by_key.insert(key.clone(), ports.clone());
         }
-        if !ports.is_empty() {
-            self.by_key.insert(key.clone(), ports);
+        // Resources with the same display name, namespace and zone have the same generated names.
+        for changed in before.iter().chain(&ports) {
+            let named = self.named(&changed.identity.name);
+            let claims = named.filter(|port| port.service == changed.service);
+            match claims.min_by_key(|port| port.age()).cloned() {
+                Some(oldest) => self.by_service.insert(oldest.service.clone(), oldest),
+                None => self.by_service.remove(&changed.service),
+            };
         }
         true
+    }
+
+    /// Returns the ports of the resources with this display name.
+    fn named(&self, name: &str) -> impl Iterator<Item = &Arc<CatalogPort>> + use<'_> {
+        let keys = self.by_name.get(name).into_iter().flatten();
+        keys.flat_map(|key| self.ports_of(key))
+    }
+
+    /// Returns all ports of the services that `target`, a reference in `origin`, matches.
+    pub(crate) fn matching(
+        &self,
+        target: &TargetRef,
+        origin: &ResourceIdentity,
+        zone: &str,
+    ) -> Vec<&Arc<CatalogPort>> {
+        let name = match target.labels.is_empty() {
+            true => Some(&target.name),
+            false => target.labels.get(label::DISPLAY_NAME),
+        };
+        let mut ports: Vec<_> = match name {
+            Some(name) => self.named(name).collect(),
+            None => self.by_service.values().collect(),
+        };
+        ports.retain(|port| {
+            port.kind == target.kind && port.identity.is_referenced(target, origin, zone)
+        });
+        ports
     }
 
     /// Returns the port with this generated service name.
@@ -150,16 +192,8 @@ impl ServiceCatalog {
     ) -> Result<&CatalogPort, String> {
         let target = &backend.target;
         let (kind, name) = (target.kind, &target.name);
-        let named = self.by_name.range((name.clone(), Arc::from(""))..);
-        let named = named.take_while(|((own, _), _)| own == name);
-        let candidates: Vec<&CatalogPort> = match target.labels.is_empty() {
-            true => named.map(|(_, port)| &**port).collect(),
-            false => self.by_service.values().map(|port| &**port).collect(),
-        };
-        let oldest = candidates
-            .into_iter()
-            .filter(|port| port.kind == kind && port.identity.is_referenced(target, route, zone))
-            .min_by_key(|port| (port.created.time, &port.key));
+        let matching = self.matching(target, route, zone).into_iter();
+        let oldest = matching.min_by_key(|port| port.age());
         let Some(oldest) = oldest else {
             return Err(match target.labels.is_empty() {
                 true => format!(
@@ -197,4 +231,10 @@ impl ServiceCatalog {
             None => Destination::Tagged { service, zone },
         }
     }
+}
+
+/// Returns whether `service` has the form of a [`CatalogPort::service`].
+pub(crate) fn is_generated_name(service: &str) -> bool {
+    let kind = service.rsplit('_').nth(1);
+    matches!(kind, Some("msvc" | "extsvc" | "mzsvc")) && service.split('_').count() >= 6
 }

@@ -104,6 +104,7 @@ impl UpstreamView {
             externals,
             remote_services,
             catalog,
+            backends,
             remote_ingress_count,
             egresses,
             hosts,
@@ -134,6 +135,7 @@ impl UpstreamView {
         diff_keys(last_protocols, &before.last_protocols, services);
         diff_keys(remote_services, &before.remote_services, services);
         diff_keys(catalog.ports(), before.catalog.ports(), services);
+        diff_keys(backends, &before.backends, services);
         diff_external_keys(externals, &before.externals, services);
         Some(())
     }

@@ -22,6 +22,7 @@ mod mesh;
 mod mesh_service;
 mod port_conflicts;
 mod protocol_cache;
+mod reachability;
 mod route;
 mod service;
 mod tables;

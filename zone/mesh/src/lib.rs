@@ -24,10 +24,11 @@ pub use index::{
     UnusedResource,
 };
 pub use model::{
-    AcceptorIngress, AddressTarget, Egress, Endpoint, ExportedMesh, ExportedPort, ExportedService,
-    Gateway, GatewayProxy, IndexedExternalService, IndexedRoute, IngressTunnels, InitiatorIngress,
-    ListenerPolicies, LocalAddresses, LoopReason, MeshSettings, PodPort, ProxyId, RemoteEndpoint,
-    RemoteService, SecretData, Service, SidecarProxy, ZoneProxy, is_ready, parse_ip,
+    AcceptorIngress, AddressTarget, Egress, Endpoint, ExportedMesh, ExportedService, Gateway,
+    GatewayProxy, IndexedExternalService, IndexedRoute, IngressTunnels, InitiatorIngress,
+    ListedEndpoint, ListenerPolicies, LocalAddresses, LoopReason, MeshSettings, PodPort, ProxyId,
+    RemoteEndpoint, RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy,
+    is_ready, parse_ip,
 };
 pub use protocol::Protocol;
 pub use view::{

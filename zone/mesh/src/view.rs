@@ -20,7 +20,7 @@ use crate::host_addresses::HostAddresses;
 use crate::model::{
     AddressTarget, Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService,
     IndexedRoute, IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, PolicySet,
-    RemoteService, SecretData, Service, SidecarProxy, ZoneProxy, assert_applies_to,
+    RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy, assert_applies_to,
     service_and_mesh,
 };
 use crate::protocol::Protocol;
@@ -106,6 +106,8 @@ pub struct UpstreamView {
     pub remote_services: OrdMap<Arc<str>, Arc<RemoteService>>,
     /// The ports of all MeshServices, MeshExternalServices and MeshMultiZoneServices of the mesh.
     pub catalog: ServiceCatalog,
+    /// The referenced ports of the catalog with their endpoints, by generated name.
+    pub backends: OrdMap<Arc<str>, Arc<ServiceBackend>>,
     /// Number of distinct ingress addresses of other zones.
     pub remote_ingress_count: u32,
     /// The ZoneEgresses of the zone, sorted.
@@ -258,7 +260,7 @@ pub struct IngressView {
 pub struct EgressView {
     /// The proxy.
     pub proxy: Arc<ZoneProxy>,
-    /// The meshes that use zone egress, sorted by name.
+    /// The meshes whose proxies may use the egress, sorted by name.
     pub meshes: Vec<EgressMesh>,
 }
 
@@ -274,7 +276,7 @@ pub struct EgressMesh {
     pub services: Vec<EgressService>,
 }
 
-/// A service in other zones, or an ExternalService.
+/// A service in other zones, an ExternalService or a MeshExternalService.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EgressService {
     /// Name of the service.

@@ -18,6 +18,8 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{
     ExplicitHttpConfig, UpstreamProtocolOptions,
 };
+use torii_resource::Kind as _;
+use torii_resource::kinds::ExternalService;
 
 use crate::policy::{circuit_breaker, health_check, load_balancer};
 use crate::resource::XdsResource;
@@ -102,7 +104,11 @@ pub(crate) fn render_for_proxy(
             resource: &endpoint.source.resource.key(),
         };
         let reason = "requests fail because the proxy has no system trust store to verify the server: set caCert, or install ca-certificates on the proxy's host and restart the proxy";
-        report.error(location, "networking.tls.caCert", reason);
+        let field = match endpoint.source.resource.kind == ExternalService::DESCRIPTOR.name {
+            true => "networking.tls.caCert",
+            false => "spec.tls.verification.caCert",
+        };
+        report.error(location, field, reason);
         return None;
     }
     Some(render(name, cluster, system_ca.unwrap_or_default()))
@@ -116,14 +122,9 @@ fn encode_external(
     ipv6: bool,
     system_ca: &str,
 ) -> Bytes {
-    let mut addresses: Vec<_> = endpoints
+    let all_ip = endpoints
         .iter()
-        .map(|external| &external.endpoint)
-        .collect();
-    addresses.sort_unstable();
-    let all_ip = addresses
-        .iter()
-        .all(|endpoint| endpoint.host.parse::<IpAddr>().is_ok());
+        .all(|external| external.endpoint.host.parse::<IpAddr>().is_ok());
     // STRICT_DNS also accepts IP addresses, so it covers a mix of hostnames and addresses.
     let discovery = if all_ip {
         DiscoveryType::Static
@@ -143,9 +144,9 @@ fn encode_external(
     wire::append(
         &mut body,
         LOAD_ASSIGNMENT,
-        &endpoint::encode_inline(service, &addresses),
+        &endpoint::encode_inline(service, endpoints),
     );
-    for ExternalEndpoint { endpoint, tls } in endpoints {
+    for ExternalEndpoint { endpoint, tls, .. } in endpoints {
         if let Some(tls) = tls {
             let socket = context::upstream_external(tls, system_ca);
             let metadata = endpoint::encode_metadata(endpoint);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_ir::{Endpoint, Endpoints, name};
+use torii_ir::{Endpoint, Endpoints, ExternalEndpoint, name};
 use torii_proto::envoy::config::core::v3::Locality;
 use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
 use torii_proto::envoy::config::endpoint::v3::{
@@ -61,8 +61,17 @@ pub(crate) fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
 }
 
 /// Encodes a load assignment without localities, for inlining in a cluster.
-pub(crate) fn encode_inline(name: &str, addresses: &[&Endpoint]) -> Vec<u8> {
-    encode_assignment(name, [encode_locality(0, None, addresses)].into_iter())
+pub(crate) fn encode_inline(name: &str, endpoints: &[ExternalEndpoint]) -> Vec<u8> {
+    let mut groups: BTreeMap<u32, Vec<&Endpoint>> = BTreeMap::new();
+    for external in endpoints {
+        let group = groups.entry(external.failover_order).or_default();
+        group.push(&external.endpoint);
+    }
+    let groups = groups.into_iter().map(|(priority, mut addresses)| {
+        addresses.sort_unstable();
+        encode_locality(priority, None, &addresses)
+    });
+    encode_assignment(name, groups)
 }
 
 fn encode_assignment(name: &str, groups: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {

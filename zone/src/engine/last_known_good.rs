@@ -11,10 +11,13 @@ use prost::Message as _;
 
 use torii_api::{AdmissionHooks, PlannedWrite, Problem, ProjectedState};
 use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
-use torii_resource::kinds::{ExternalService, Mesh, MeshGateway, MeshGatewayRoute, Secret};
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::{
+    ExternalService, Mesh, MeshExternalService, MeshGateway, MeshGatewayRoute, Secret,
+};
 use torii_resource::{Kind, Resource, ResourceKey, Stamp};
 use torii_store::{Batch, Change, Op, View};
-use torii_translate::last_known_good::{SecretUse, is_needed};
+use torii_translate::last_known_good::{SecretUse, is_external, is_needed};
 
 /// Prefix of the metadata keys.
 const PREFIX: &str = "last-good/";
@@ -81,7 +84,7 @@ pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChang
             meshes.insert(&key.name);
         } else if is_kind::<Secret>(kind) {
             meshes.insert(&key.mesh);
-        } else if is_kind::<MeshGateway>(kind) || is_kind::<ExternalService>(kind) {
+        } else if is_kind::<MeshGateway>(kind) || is_external(kind) {
             meshes.insert(&key.mesh);
             versions.insert(key.clone(), version_to_keep(view, change));
         } else if is_kind::<MeshGatewayRoute>(kind) {
@@ -188,6 +191,7 @@ fn secret_uses(after: &ProjectedState<'_>, mesh: &str) -> Vec<SecretUse> {
     let mesh_key = ResourceKey::of::<Mesh>("", mesh);
     let mut consumers = after.list_in(MeshGateway::DESCRIPTOR.name, mesh);
     consumers.extend(after.list_in(ExternalService::DESCRIPTOR.name, mesh));
+    consumers.extend(after.list_in(MeshExternalService::DESCRIPTOR.name, mesh));
     consumers.extend(after.get(&mesh_key).map(|spec| (&mesh_key, spec)));
     let consumers = consumers.into_iter().map(|(key, spec)| Resource {
         key: key.clone(),

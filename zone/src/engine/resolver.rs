@@ -16,7 +16,8 @@ use futures::StreamExt as _;
 use tokio::time::Instant;
 
 use torii_mesh::{HostAddresses, parse_ip};
-use torii_resource::kinds::{Dataplane, ExternalService, ZoneIngress};
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::{Dataplane, ExternalService, MeshExternalService, ZoneIngress};
 use torii_resource::{Kind, Resource, ResourceKey};
 use torii_store::{Proposal, Store, StoreEvent, View, Watch};
 
@@ -98,6 +99,14 @@ fn lookups_for(resource: &Resource) -> BTreeSet<Lookup> {
         return host
             .map(|(host, _)| Lookup::LoopbackCheck(Arc::from(host)))
             .into_iter()
+            .collect();
+    }
+    if kind == MeshExternalService::DESCRIPTOR.name {
+        let spec = MeshExternalService::decode(&resource.spec).unwrap_or_default();
+        let hosts = spec.endpoints.into_iter().map(|endpoint| endpoint.address);
+        let hosts = hosts.filter(|host| !host.is_empty() && parse_ip(host).is_none());
+        return hosts
+            .map(|host| Lookup::LoopbackCheck(host.into()))
             .collect();
     }
     if kind == Dataplane::DESCRIPTOR.name {

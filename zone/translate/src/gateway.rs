@@ -260,10 +260,12 @@ impl Translator {
             &previous.upstreams.remote_services,
             &view.upstreams.remote_services,
         );
+        let backends = difference(&previous.upstreams.backends, &view.upstreams.backends);
         let services: BTreeSet<Arc<str>> = local
             .into_iter()
             .map(|(service, _)| service)
             .chain(remote.into_iter().map(|(service, _)| service))
+            .chain(backends.into_iter().map(|(service, _)| service))
             .collect();
         let changed_clusters = if all_changed {
             self.clusters.invalidate_services(None, view)

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -13,6 +14,7 @@ use torii_mesh::{IndexedExternalService, IndexedRoute, SecretData};
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::json_kind::JsonKind as _;
 use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::{Kind as _, Resource, kinds};
 
@@ -31,9 +33,7 @@ pub fn is_needed(previous: &Resource, current: &Resource) -> bool {
         kind if kind == kinds::MeshGateway::DESCRIPTOR.name => {
             needs_previous_certificate(previous, current)
         }
-        kind if kind == kinds::ExternalService::DESCRIPTOR.name => {
-            needs_previous_tls(previous, current)
-        }
+        kind if is_external(kind) => needs_previous_tls(previous, current),
         _ => false,
     }
 }
@@ -87,7 +87,7 @@ fn needs_previous_certificate(previous: &Resource, current: &Resource) -> bool {
 /// valid.
 fn needs_previous_tls(previous: &Resource, current: &Resource) -> bool {
     let tls_state = |resource| {
-        let service = IndexedExternalService::decode(resource).ok()?;
+        let service = first_external(resource)?;
         let tls = service
             .tls
             .as_ref()
@@ -118,9 +118,7 @@ impl SecretUse {
     pub fn for_resource(resource: &Resource) -> Vec<Self> {
         let purposes = match resource.key.kind.as_str() {
             kind if kind == kinds::MeshGateway::DESCRIPTOR.name => listener_purposes(resource),
-            kind if kind == kinds::ExternalService::DESCRIPTOR.name => {
-                external_purpose(resource).into_iter().collect()
-            }
+            kind if is_external(kind) => external_purpose(resource).into_iter().collect(),
             kind if kind == kinds::Mesh::DESCRIPTOR.name => {
                 ca_purpose(resource).into_iter().collect()
             }
@@ -173,8 +171,24 @@ fn listener_purposes(resource: &Resource) -> Vec<Purpose> {
         .collect()
 }
 
+/// Returns whether `kind` is ExternalService or MeshExternalService.
+pub fn is_external(kind: &str) -> bool {
+    kind == kinds::ExternalService::DESCRIPTOR.name
+        || kind == kinds::MeshExternalService::DESCRIPTOR.name
+}
+
+/// Decodes an ExternalService, or the first endpoint of a MeshExternalService, whose certificates
+/// the others share.
+fn first_external(resource: &Resource) -> Option<IndexedExternalService> {
+    if resource.key.kind.as_str() == kinds::ExternalService::DESCRIPTOR.name {
+        return IndexedExternalService::decode(resource).ok();
+    }
+    let spec = kinds::MeshExternalService::decode(&resource.spec).ok()?;
+    IndexedExternalService::for_endpoints(&resource.key, &spec, &Arc::default()).next()
+}
+
 fn external_purpose(resource: &Resource) -> Option<Purpose> {
-    let external = IndexedExternalService::decode(resource).ok()?;
+    let external = first_external(resource)?;
     let (host, _) = external.host_and_port()?;
     let host = host.to_owned();
     Some(Purpose::External(host, Box::new(external.tls?)))

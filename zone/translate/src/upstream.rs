@@ -7,4 +7,5 @@ pub(crate) mod external;
 pub mod name;
 pub mod policies;
 pub mod resolve;
+mod service_backend;
 pub mod sni;

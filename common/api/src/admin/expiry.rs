@@ -9,7 +9,8 @@ use tokio::sync::watch;
 use torii_auth::{Principal, Validity};
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
-use torii_resource::kinds::{ExternalService, Mesh, MeshGateway, Secret};
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::{ExternalService, Mesh, MeshExternalService, MeshGateway, Secret};
 use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::{Store, StoreEvent, View};
@@ -344,6 +345,11 @@ impl CertificateUsage {
                     tls.iter()
                         .filter_map(|tls| secret_key(tls.client_cert.as_ref()?)),
                 );
+            }
+            kind if kind == MeshExternalService::DESCRIPTOR.name => {
+                let spec = MeshExternalService::decode(&resource.spec).ok();
+                let source = spec.and_then(|spec| spec.tls?.verification?.client_cert);
+                secret_refs.extend(source.and_then(|source| secret_key(&source.to_proto())));
             }
             kind if kind == Mesh::DESCRIPTOR.name => {
                 let spec = resource.decode::<Mesh>().ok();

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use torii_resource::labels::ENV_KUBERNETES;
 use torii_resource::meta::label;
@@ -237,5 +237,40 @@ fn transparent_proxying(annotations: &StringMap) -> Result<Option<Value>, String
             document[field] = names.collect();
         }
     }
+    const BACKENDS: &str = "kuma.io/reachable-backends";
+    if let Some(text) = annotations.get(BACKENDS) {
+        let parsed = serde_saphyr::from_str::<Option<Map<String, Value>>>(text);
+        let format_hint = |_| {
+            format!("{BACKENDS} must be YAML such as {{refs: [{{kind: MeshService, name: shop}}]}}")
+        };
+        // An empty annotation means that no backend is reachable.
+        document["reachableBackends"] = parsed.map_err(format_hint)?.unwrap_or_default().into();
+    }
     Ok(Some(document))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reachable_backends_annotation_is_parsed() {
+        let backends = |text: &str| {
+            let annotations = [
+                ("kuma.io/transparent-proxying", "enabled"),
+                ("kuma.io/transparent-proxying-inbound-port", "15006"),
+                ("kuma.io/transparent-proxying-outbound-port", "15001"),
+                ("kuma.io/reachable-backends", text),
+            ];
+            let annotations = annotations.map(|(key, value)| (key.to_owned(), value.to_owned()));
+            let document = transparent_proxying(&annotations.into_iter().collect());
+            document.map(|document| document.unwrap()["reachableBackends"].clone())
+        };
+        assert_eq!(
+            backends("refs:\n- {kind: MeshService, name: shop, port: 80}"),
+            Ok(json!({"refs": [{"kind": "MeshService", "name": "shop", "port": 80}]}))
+        );
+        assert_eq!(backends(""), Ok(json!({})));
+        assert!(backends("shop").unwrap_err().contains("must be YAML"));
+    }
 }

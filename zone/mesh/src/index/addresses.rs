@@ -5,10 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use torii_resource::kinds::{KubernetesService, PodInboundRole};
+use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode;
+use torii_resource::ResourceKey;
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::{KubernetesService, MeshService, PodInboundRole};
 use torii_resource::meta::label;
 
 use crate::index::Index;
+use crate::index::reachability::Reachability;
 use crate::index::tables::{CrossMeshContext, Tables};
 use crate::model::{AddressClaim, AddressOwner, AddressTarget, SidecarProxy};
 use crate::view::AddressOutbounds;
@@ -48,10 +52,23 @@ impl KubernetesServices {
         self.by_service.iter().map(|(service, _)| service)
     }
 
-    fn for_service(&self, service: &Arc<str>) -> impl Iterator<Item = &KubernetesService> {
+    /// Returns the services of one KubernetesService's ports.
+    pub(super) fn services_of(&self, name: &str) -> impl Iterator<Item = Arc<str>> {
+        let ports = self
+            .by_name
+            .get(name)
+            .into_iter()
+            .flat_map(|spec| &spec.ports);
+        ports.map(|port| Arc::from(&*port.service))
+    }
+
+    fn for_service(
+        &self,
+        service: &Arc<str>,
+    ) -> impl Iterator<Item = (&String, &KubernetesService)> {
         let entries = self.by_service.range((service.clone(), String::new())..);
         let entries = entries.take_while(move |(other, _)| other == service);
-        entries.filter_map(|(_, name)| self.by_name.get(name))
+        entries.filter_map(|(_, name)| self.by_name.get_key_value(name))
     }
 }
 
@@ -100,6 +117,10 @@ impl Index {
 pub(super) struct AddressTable {
     /// The target of the winning claim to each address.
     all: AddressOutbounds,
+    /// Like `all`, without the claims of MeshServices.
+    of_tags: AddressOutbounds,
+    /// The claims other than those of pods, by the service tag that they were computed for.
+    computed: BTreeMap<Arc<str>, Vec<AddressClaim>>,
     by_address: BTreeMap<SocketAddr, BTreeSet<Arc<AddressClaim>>>,
     by_service: BTreeMap<Arc<str>, BTreeSet<Arc<AddressClaim>>>,
     /// Services whose claims, other than those of pods, must be computed again.
@@ -131,27 +152,30 @@ impl AddressTable {
         context: &CrossMeshContext,
     ) -> BTreeSet<Arc<str>> {
         for service in std::mem::take(&mut self.stale) {
-            let claims = self.by_service.get(&service).into_iter().flatten();
-            let claims = claims.filter(|claim| claim.target.pod.is_none());
-            let before: Vec<_> = claims.map(|claim| AddressClaim::clone(claim)).collect();
-            self.replace(&before, &service_claims(&service, tables, context));
+            let before = self.computed.remove(&service).unwrap_or_default();
+            let after = service_claims(&service, tables, context);
+            self.replace(&before, &after);
+            if !after.is_empty() {
+                self.computed.insert(service, after);
+            }
         }
         std::mem::take(&mut self.changed)
     }
 
     /// Returns the addresses of the services that the proxy's application may reach.
-    pub(super) fn reachable(&self, proxy: &SidecarProxy) -> AddressOutbounds {
-        let Some(services) = proxy.reachable_services() else {
-            return self.all.clone();
+    pub(super) fn reachable(&self, reachable: &Reachability) -> AddressOutbounds {
+        let mut addresses = match (reachable.tag_addresses, reachable.backends) {
+            (_, true) => return self.all.clone(),
+            (true, false) => self.of_tags.clone(),
+            (false, false) => AddressOutbounds::new(),
         };
-        let claims = services.iter().map(String::as_str);
+        let claims = reachable.listed.iter();
         let claims = claims.filter_map(|service| self.by_service.get(service));
         let claims: BTreeSet<_> = claims.flatten().collect();
         // The last entry for an address is kept.
         let entries = claims.into_iter().rev();
-        entries
-            .map(|claim| (claim.address, claim.target.clone()))
-            .collect()
+        addresses.extend(entries.map(|claim| (claim.address, claim.target.clone())));
+        addresses
     }
 
     fn put(&mut self, claim: &AddressClaim, present: bool) {
@@ -159,10 +183,15 @@ impl AddressTable {
         let (address, service) = (claim.address, &claim.target.service);
         set_claim(&mut self.by_address, address, &claim, present);
         set_claim(&mut self.by_service, service.clone(), &claim, present);
-        match self.by_address.get(&address).and_then(BTreeSet::first) {
-            Some(winner) => self.all.insert(address, winner.target.clone()),
-            None => self.all.remove(&address),
-        };
+        let mut claims = self.by_address.get(&address).into_iter().flatten();
+        let first = claims.clone().next();
+        let first_of_tag = claims.find(|claim| claim.owner != AddressOwner::MeshService);
+        for (map, winner) in [(&mut self.all, first), (&mut self.of_tags, first_of_tag)] {
+            match winner {
+                Some(winner) => map.insert(address, winner.target.clone()),
+                None => map.remove(&address),
+            };
+        }
         self.changed.insert(service.clone());
     }
 }
@@ -207,9 +236,19 @@ fn service_claims(
         });
     let mut claims: Vec<_> = externals.collect();
     let specs = context.kubernetes_services.for_service(service);
-    for spec in specs.filter(|spec| is_in_mesh(service, spec, tables, context)) {
+    for (name, spec) in specs.filter(|(_, spec)| is_in_mesh(service, spec, tables, context)) {
         let ports = spec.ports.iter();
         for port in ports.filter(|port| port.service == **service && port.port > 0) {
+            if let Some(generated) = mesh_service_port(name, port.port, tables) {
+                claims.extend(spec.cluster_ips.iter().map(|ip| AddressClaim {
+                    address: SocketAddr::new(*ip, port.port),
+                    owner: AddressOwner::MeshService,
+                    target: AddressTarget {
+                        service: generated.clone(),
+                        pod: None,
+                    },
+                }));
+            }
             for (ips, owner) in [
                 (&spec.cluster_ips, AddressOwner::ClusterIp),
                 (&spec.external_ips, AddressOwner::ExternalIp),
@@ -220,6 +259,17 @@ fn service_claims(
         }
     }
     claims
+}
+
+/// Returns the generated name for a port of a Kubernetes Service's MeshService, which has the same
+/// name.
+fn mesh_service_port<'a>(name: &str, port: u16, tables: &'a Tables) -> Option<&'a Arc<str>> {
+    if tables.settings().services_mode() == Mode::Disabled {
+        return None;
+    }
+    let key = ResourceKey::new(MeshService::DESCRIPTOR.name, &tables.mesh, name);
+    let mut ports = tables.catalog.ports_of(&key).iter();
+    Some(&ports.find(|own| own.port == u32::from(port))?.service)
 }
 
 /// Returns whether the mesh, rather than kube-proxy, routes the port of a Kubernetes Service.

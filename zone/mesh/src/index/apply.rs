@@ -108,8 +108,7 @@ impl Index {
             });
         let result = mesh.apply(key, resource, last_known_good.as_ref(), affected);
         let cross_mesh_changed = mesh.cross_mesh_version() != cross_mesh_version;
-        let egress_usage_changed =
-            mesh.has_proxies() != had_proxies && mesh.tables().settings().uses_zone_egress();
+        let egress_usage_changed = mesh.has_proxies() != had_proxies && mesh.may_use_egress();
         let mut hostname_changes = mesh.take_hostname_changes();
         let ca = mesh.ca();
         for change in mesh.take_address_changes() {
@@ -236,6 +235,12 @@ impl Index {
             // The weight of local instances depends on the ingress addresses.
             for index in self.meshes.values_mut() {
                 index.ingress_routes_changed(affected);
+            }
+        }
+        if before.by_zone != now.by_zone {
+            for (mesh, index) in &mut self.meshes {
+                index.ingress_addresses_changed();
+                self.available_services.invalidate(mesh);
             }
         }
         let differs = before != *now;

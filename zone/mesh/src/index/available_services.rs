@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_resource::kinds::VirtualOutbound;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags, ZONE, match_rank};
@@ -133,7 +134,11 @@ impl MeshIndex {
             name: tables.mesh.clone(),
             mtls: self.has_mtls(),
             services: services.collect(),
-            ports: tables.mesh_services.exported_ports(tables),
+            advertises_tags: tables.settings().services_mode() != Mode::Exclusive,
+            backends: (tables.mesh_services.backends().values())
+                .filter(|backend| backend.local.is_some())
+                .cloned()
+                .collect(),
         }
     }
 

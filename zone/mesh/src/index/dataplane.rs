@@ -41,6 +41,14 @@ impl Dataplanes {
             .map_or(&[], |dataplane| &dataplane.inbounds)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &IndexedDataplane> {
+        self.by_name.values()
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&IndexedDataplane> {
+        self.by_name.get(name)
+    }
+
     pub(super) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_name.keys()
     }

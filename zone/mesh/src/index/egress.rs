@@ -19,6 +19,14 @@ use crate::view::{
 };
 
 impl MeshIndex {
+    /// Returns whether the mesh's proxies send traffic to an egress if the zone has one. Sidecars do
+    /// that for MeshExternalServices even without `routing.zoneEgress`.
+    pub(super) fn may_use_egress(&self) -> bool {
+        let tables = self.tables();
+        tables.settings().uses_zone_egress()
+            || self.has_mtls() && tables.mesh_services.has_externals()
+    }
+
     /// Returns the egress's view of this mesh, or `None` if the mesh does not use zone egress.
     pub(super) fn egress_view(
         &self,
@@ -27,7 +35,7 @@ impl MeshIndex {
     ) -> Option<EgressMesh> {
         let tables = self.tables();
         let settings = tables.settings();
-        if !settings.uses_zone_egress() {
+        if !self.may_use_egress() {
             return None;
         }
         let mesh = &*settings.name;
@@ -38,6 +46,8 @@ impl MeshIndex {
         ];
         let remote_services = remote_services.into_iter().filter_map(|all| all.get(mesh));
         let names = externals.chain(remote_services.flat_map(OrdMap::keys));
+        let names = names.filter(|_| settings.uses_zone_egress());
+        let names = names.chain(tables.mesh_services.external_names());
         let names: BTreeSet<Arc<str>> = names.cloned().collect();
         let upstreams = self.egress_upstreams(&names, proxy, context);
         let requested = self.requested_tags(context);
@@ -46,7 +56,11 @@ impl MeshIndex {
                 .remote_services
                 .get(&name)
                 .map(|entry| &entry.remotes);
-            let externals = upstreams.externals.get(&name).map(|entry| &entry.services);
+            let externals = match upstreams.backends.get(&name) {
+                Some(backend) => backend.external.as_ref(),
+                None => upstreams.externals.get(&name).map(Arc::as_ref),
+            };
+            let externals = externals.map(|entry| &entry.services);
             if remotes.is_none() && externals.is_none() {
                 return None;
             }
@@ -104,7 +118,7 @@ impl MeshIndex {
             services: names.iter(),
             secrets: names
                 .iter()
-                .flat_map(|name| tables.externals.secrets(name).cloned())
+                .flat_map(|name| tables.external_secrets(name).cloned())
                 .collect(),
         };
         let local = (proxy.local_addresses(), proxy.address.contains(':'));

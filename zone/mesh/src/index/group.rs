@@ -435,15 +435,17 @@ impl GatewayGroup {
             services: self.services.keys(),
             secrets: self.secrets(tables),
         };
+        let local = (self.local_addresses(tables, context), self.ipv6);
+        let mut upstreams = tables.upstreams(referenced, &[&self.tags], local, context);
+        if !mesh.uses_zone_egress() {
+            // Unlike a sidecar, a gateway then reaches MeshExternalServices directly
+            // (targetref §5.2).
+            upstreams.egresses = Arc::default();
+        }
         GatewayGroupView {
             name: self.name.clone(),
             tags: self.tags.clone(),
-            upstreams: tables.upstreams(
-                referenced,
-                &[&self.tags],
-                (self.local_addresses(tables, context), self.ipv6),
-                context,
-            ),
+            upstreams,
             gateway: self.gateway.clone(),
             listeners: specs
                 .zip(&self.listeners)
@@ -488,7 +490,7 @@ impl GatewayGroup {
         let sources = listeners.flat_map(|listener| certificates(listener));
         let mut names: BTreeSet<Arc<str>> = sources.filter_map(secret_name).collect();
         for service in self.services.keys() {
-            names.extend(tables.externals.secrets(service).cloned());
+            names.extend(tables.external_secrets(service).cloned());
         }
         names
     }

@@ -19,9 +19,11 @@ use torii_vip::{
     VipAllocator, VipLeases, service_lease_name, validation,
 };
 
+use crate::catalog::is_generated_name;
 use crate::index::mesh::MeshIndex;
+use crate::index::reachability::Reachability;
 use crate::index::tables::{CrossMeshContext, Tables};
-use crate::model::{RemoteService, SidecarProxy};
+use crate::model::RemoteService;
 use crate::view::{MissingSecretPolicy, VipOutbound, VipOutbounds, VipTarget};
 
 use generated::GeneratedHostnames;
@@ -54,7 +56,7 @@ impl fmt::Display for UnresolvedReason {
             }
             Self::NotReachable(provider) => write!(
                 f,
-                "it belongs to {provider}, which is not in the proxy's transparentProxying.reachableServices"
+                "it belongs to {provider}, which is not in the proxy's transparentProxying.reachableServices or reachableBackends, or which the Mesh's meshServices.mode hides"
             ),
             Self::ServiceWithoutVip(service) => write!(
                 f,
@@ -361,6 +363,10 @@ fn sources_and_leases<'a>(
 #[derive(Debug, Default)]
 pub(super) struct AllocatedHostnames {
     all: VipOutbounds,
+    /// Those of `all` that route to service tags.
+    of_tags: VipOutbounds,
+    /// The others, which route to MeshServices, MeshExternalServices and MeshMultiZoneServices.
+    of_backends: VipOutbounds,
     /// Pairs of a service and a hostname that routes to it.
     by_service: BTreeSet<(Arc<str>, Arc<str>)>,
     /// Hostnames that route to cross-mesh gateways.
@@ -369,10 +375,14 @@ pub(super) struct AllocatedHostnames {
 
 impl AllocatedHostnames {
     /// Returns the hostnames that the proxy's application may resolve.
-    pub(super) fn reachable(&self, proxy: &SidecarProxy) -> VipOutbounds {
-        let Some(services) = proxy.reachable_services() else {
-            return self.all.clone();
+    pub(super) fn reachable(&self, reachable: &Reachability) -> VipOutbounds {
+        let mut hostnames = match (reachable.tag_hostnames, reachable.backends) {
+            (true, true) => self.all.clone(),
+            (true, false) => self.of_tags.clone(),
+            (false, true) => self.of_backends.clone(),
+            (false, false) => VipOutbounds::new(),
         };
+        let services = &reachable.listed;
         let names: BTreeSet<&Arc<str>> = services
             .iter()
             .flat_map(|service| self.hostnames_of(service))
@@ -381,8 +391,7 @@ impl AllocatedHostnames {
             let outbound = self.all.get(name)?;
             let is_allowed = |target: &VipTarget| {
                 let destination = target.service_and_mesh();
-                destination
-                    .is_some_and(|(service, _)| services.iter().any(|allowed| allowed == service))
+                destination.is_some_and(|(service, _)| services.contains(service))
             };
             if outbound.ports.iter().all(|(_, target)| is_allowed(target)) {
                 return Some((name.clone(), outbound.clone()));
@@ -391,7 +400,8 @@ impl AllocatedHostnames {
             subset.ports.retain(|(_, target)| is_allowed(target));
             Some((name.clone(), Arc::new(subset)))
         });
-        filtered.collect()
+        hostnames.extend(filtered);
+        hostnames
     }
 
     /// Returns the hostnames that route to cross-mesh gateways.
@@ -448,6 +458,8 @@ impl AllocatedHostnames {
         services: &mut BTreeSet<Arc<str>>,
     ) {
         let before = self.all.remove(&name);
+        self.of_tags.remove(&name);
+        self.of_backends.remove(&name);
         self.cross_mesh.remove(&name);
         for (service, _) in before.iter().flat_map(|before| before.target_services()) {
             let service = Arc::from(service);
@@ -464,7 +476,15 @@ impl AllocatedHostnames {
         if outbound.target_services().any(|(_, mesh)| mesh.is_some()) {
             self.cross_mesh.insert(name.clone());
         }
-        self.all.insert(name, Arc::new(outbound));
+        let outbound = Arc::new(outbound);
+        let is_backend = outbound
+            .target_services()
+            .any(|(service, _)| is_generated_name(service));
+        match is_backend {
+            true => self.of_backends.insert(name.clone(), outbound.clone()),
+            false => self.of_tags.insert(name.clone(), outbound.clone()),
+        };
+        self.all.insert(name, outbound);
     }
 }
 

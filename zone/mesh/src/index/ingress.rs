@@ -33,6 +33,8 @@ pub(super) struct IngressRoutes {
     pub(super) external: RemoteEndpoints,
     /// Number of distinct ingress addresses.
     pub(super) address_count: u32,
+    /// The distinct ingress addresses of each zone, without tags, whether or not they list services.
+    pub(super) by_zone: BTreeMap<String, Vec<RemoteEndpoint>>,
 }
 
 impl Ingresses {
@@ -125,7 +127,33 @@ impl Ingresses {
             remotes: share_unchanged(internal, &previous.remotes),
             external: share_unchanged(external, &previous.external),
             address_count: u32::try_from(used_addresses.len()).unwrap_or(u32::MAX),
+            by_zone: self.addresses_by_zone(zone),
         }
+    }
+
+    fn addresses_by_zone(&self, own_zone: &str) -> BTreeMap<String, Vec<RemoteEndpoint>> {
+        let mut by_zone: BTreeMap<String, Vec<RemoteEndpoint>> = BTreeMap::new();
+        let mut used_addresses = BTreeSet::new();
+        for (name, ingress) in &self.by_name {
+            let (address, port) = (&ingress.advertised_address, ingress.advertised_port);
+            if !ingress.is_in_zone(own_zone)
+                && !address.is_empty()
+                && port > 0
+                && used_addresses.insert((&ingress.zone, address, port))
+            {
+                by_zone
+                    .entry(ingress.zone.clone())
+                    .or_default()
+                    .push(RemoteEndpoint {
+                        address: address.clone(),
+                        port,
+                        tags: CompactMap::default(),
+                        instances: 1,
+                        ingress: name.clone(),
+                    });
+            }
+        }
+        by_zone
     }
 }
 

@@ -9,7 +9,7 @@ use torii_resource::{ResourceKey, kinds};
 use crate::index::Index;
 use crate::index::mesh::MeshIndex;
 use crate::index::tables::Tables;
-use crate::model::{ProxyId, is_ready, parse_ip};
+use crate::model::{ProxyId, ServiceBackend, is_ready, parse_ip};
 
 /// An instance of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +29,9 @@ impl Index {
     /// Returns the ready instance of `service` at `address`, if there is one.
     pub fn instance(&self, mesh: &str, service: &str, address: SocketAddr) -> Option<Instance> {
         let tables = self.meshes.get(mesh)?.tables();
+        if let Some(backend) = tables.mesh_services.backends().get(service) {
+            return self.backend_instance(backend, address);
+        }
         let remotes = self.context.ingress_routes.remotes.get(mesh);
         let remotes = remotes.and_then(|services| services.get(service));
         let remotes = remotes.map_or(&[][..], |remote| &remote.remotes);
@@ -55,6 +58,37 @@ impl Index {
             resource: local().or_else(remote).or_else(external_key)?,
             port: address.port().into(),
             endpoint_count: self.endpoint_count(mesh, service),
+        })
+    }
+
+    /// Like [`Self::instance`], for a MeshService, MeshExternalService or MeshMultiZoneService.
+    fn backend_instance(&self, backend: &ServiceBackend, address: SocketAddr) -> Option<Instance> {
+        let mesh = &backend.port.key.mesh;
+        let local = backend.local.iter().flat_map(|local| &local.endpoints);
+        let remote = backend.remote.iter().flat_map(|remote| &remote.remotes);
+        let external = backend.external.iter().flat_map(|all| &all.services);
+        let dataplane = local
+            .clone()
+            .find(|own| self.matches_address(&own.address, own.port, address));
+        let ingress = remote
+            .clone()
+            .find(|own| self.matches_address(&own.address, own.port, address));
+        let mut hosts = external.clone().filter_map(|own| own.host_and_port());
+        let resource = match (dataplane, ingress) {
+            (Some(own), _) => ResourceKey::of::<kinds::Dataplane>(mesh, &own.dataplane),
+            (_, Some(own)) => ResourceKey::of::<kinds::ZoneIngress>("", &own.ingress),
+            _ if hosts.any(|(host, port)| self.matches_address(host, port, address)) => {
+                backend.port.key.clone()
+            }
+            _ => return None,
+        };
+        let hosts = (local.map(|own| &*own.address)).chain(remote.map(|own| &*own.address));
+        let counts = hosts.map(|host| self.context.hosts.get(host).map_or(1, |all| all.len()));
+        Some(Instance {
+            service: backend.port.service.clone(),
+            resource,
+            port: address.port().into(),
+            endpoint_count: external.count() + counts.sum::<usize>(),
         })
     }
 

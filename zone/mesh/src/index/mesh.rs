@@ -3,6 +3,7 @@
 //! The modules `change` and `policies` apply resource changes, and `members` maintains group
 //! membership.
 
+mod backends;
 mod change;
 mod dependents;
 mod members;
@@ -28,8 +29,10 @@ use crate::model::{GatewayProxy, ProxyId, SecretData, SidecarProxy};
 use crate::protocol::Protocol;
 use crate::view::{GatewayView, SidecarView};
 
+use backends::BackendChanges;
 use dependents::ServiceDependents;
 use members::invalidate_groups;
+pub(super) use members::set_service_user;
 pub(super) use outbounds::CrossMeshLookup;
 use target_refs::TargetRefState;
 
@@ -54,6 +57,7 @@ pub(super) struct MeshIndex {
     dependents: ServiceDependents,
     /// The targetRef policies of each sidecar.
     target_refs: TargetRefState,
+    backend_changes: BackendChanges,
     /// The addresses, other than VIPs, that sidecars route.
     addresses: AddressTable,
     /// Incremented whenever a cross-mesh gateway changes.
@@ -78,6 +82,7 @@ impl MeshIndex {
             by_listener_tags: TagIndex::default(),
             groups_by_service: BTreeMap::new(),
             dependents: ServiceDependents::default(),
+            backend_changes: BackendChanges::default(),
             addresses: AddressTable::default(),
             cross_mesh_version: 0,
             hostname_changes: HostnameChanges::default(),
@@ -121,7 +126,7 @@ impl MeshIndex {
         hostnames: Option<&AllocatedHostnames>,
     ) -> Option<SidecarView> {
         let mesh = self.tables.settings();
-        let proxy = Arc::new(self.dataplane(name)?);
+        let proxy = Arc::new(self.with_resolved_outbounds(self.dataplane(name)?));
         Some(SidecarView {
             outbound: self.outbound_view(&proxy, context, cross_mesh_gateways, hostnames),
             proxy,
@@ -202,6 +207,8 @@ impl MeshIndex {
         } else if self.tables.settings().uses_zone_egress() {
             self.invalidate_clients(affected);
             invalidate_groups(&mut self.groups, |_| true, affected);
+        } else if self.tables.mesh_services.has_externals() {
+            self.invalidate_clients(affected);
         }
     }
 
@@ -273,6 +280,7 @@ impl MeshIndex {
         affected: &mut AffectedProxies,
     ) {
         self.refresh_target_refs(affected);
+        self.refresh_backends(context, affected);
         self.tables.services.update_snapshot();
         let services = self.addresses.refresh(&self.tables, context);
         self.hostnames_changed(&services, affected);

@@ -1,28 +1,190 @@
-//! The table of MeshServices and MeshMultiZoneServices, and their endpoints in this zone.
+//! The table of MeshServices, MeshExternalServices and MeshMultiZoneServices. Each of their ports is
+//! computed again only when one of its inputs changes.
+
+mod build;
+mod members;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_resource::tags::{SERVICE, match_rank};
-use torii_resource::{Resource, ResourceKey};
+use imbl::OrdMap;
 
-use crate::index::tables::Tables;
-use crate::model::{Endpoint, ExportedPort, IndexedMeshService};
+use torii_resource::ResourceKey;
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::MeshService;
+use torii_resource::targetref::TargetKind;
 
-/// MeshServices and MeshMultiZoneServices of one mesh.
+use crate::catalog::{CatalogPort, ServiceCatalog};
+use crate::index::dataplane::Dataplanes;
+use crate::index::tables::CrossMeshContext;
+use crate::model::{IndexedDataplane, IndexedMeshService, ServiceBackend};
+
+use build::BackendInputs;
+use members::ServiceMembers;
+
+/// The services of one mesh.
 #[derive(Debug, Default)]
 pub(super) struct MeshServices {
     by_key: BTreeMap<ResourceKey, IndexedMeshService>,
+    members: ServiceMembers,
+    /// The MeshServices that each MeshMultiZoneService selects.
+    selections: BTreeMap<ResourceKey, BTreeSet<ResourceKey>>,
+    /// The ports as of the last [`Self::refresh`], by generated name.
+    backends: OrdMap<Arc<str>, Arc<ServiceBackend>>,
+    /// The names of those that belong to MeshExternalServices.
+    external_names: BTreeSet<Arc<str>>,
+    /// Services whose ports must be computed again.
+    stale: BTreeSet<ResourceKey>,
+    /// The generated names that stale services had before.
+    released: BTreeSet<Arc<str>>,
 }
 
 impl MeshServices {
-    /// Adds, replaces or removes a service.
-    pub(super) fn put(&mut self, key: &ResourceKey, resource: Option<&Resource>) {
+    /// Adds, replaces or removes a service. `before` has the ports that it had.
+    pub(super) fn put(
+        &mut self,
+        (key, kind): (&ResourceKey, TargetKind),
+        new: Option<IndexedMeshService>,
+        before: &[Arc<CatalogPort>],
+    ) {
         self.by_key.remove(key);
-        if let Some(resource) = resource {
-            let service = IndexedMeshService::decode(resource);
-            self.by_key.insert(key.clone(), service);
+        match kind {
+            TargetKind::MeshService => self.update_selections(key, new.as_ref()),
+            TargetKind::MeshMultiZoneService => self.select_services(key, new.as_ref()),
+            _ => {}
         }
+        self.by_key.extend(new.map(|new| (key.clone(), new)));
+        self.stale.insert(key.clone());
+        (self.released).extend(before.iter().map(|port| port.service.clone()));
+    }
+
+    /// Updates what a MeshService selects, and what selects it.
+    fn update_selections(&mut self, key: &ResourceKey, new: Option<&IndexedMeshService>) {
+        let spec = new.and_then(IndexedMeshService::mesh_service);
+        (self.members).put_service(&key.name, spec.map(|spec| &spec.selector));
+        for (multi_zone, selected) in &mut self.selections {
+            let was_selected = selected.remove(key);
+            let selecting = self.by_key.get(multi_zone).zip(new);
+            let is_selected = selecting.is_some_and(|(selecting, new)| selecting.selects(new));
+            if is_selected {
+                selected.insert(key.clone());
+            }
+            if was_selected || is_selected {
+                self.stale.insert(multi_zone.clone());
+            }
+        }
+    }
+
+    /// Updates what a MeshMultiZoneService selects.
+    fn select_services(&mut self, key: &ResourceKey, new: Option<&IndexedMeshService>) {
+        self.selections.remove(key);
+        if let Some(new) = new {
+            let all = self.by_key.iter();
+            let selected = all.filter(|(_, service)| new.selects(service));
+            let selected = selected.map(|(key, _)| key.clone()).collect();
+            self.selections.insert(key.clone(), selected);
+        }
+    }
+
+    /// Adds or removes a version of a Dataplane of `mesh`.
+    pub(super) fn put_dataplane(
+        &mut self,
+        mesh: &str,
+        dataplane: &IndexedDataplane,
+        present: bool,
+    ) {
+        for name in self.members.put_dataplane(dataplane, present) {
+            self.stale
+                .insert(ResourceKey::new(MeshService::DESCRIPTOR.name, mesh, &name));
+        }
+    }
+
+    /// Marks all services as stale, after the ingress addresses of other zones changed.
+    pub(super) fn ingresses_changed(&mut self) {
+        self.stale.extend(self.by_key.keys().cloned());
+    }
+
+    /// Computes the stale ports. Returns the generated names of those that changed.
+    pub(super) fn refresh(
+        &mut self,
+        (catalog, dataplanes): (&ServiceCatalog, &Dataplanes),
+        context: &CrossMeshContext,
+    ) -> Vec<Arc<str>> {
+        self.members.refresh(dataplanes);
+        let (stale, mut names) = (
+            std::mem::take(&mut self.stale),
+            std::mem::take(&mut self.released),
+        );
+        let selecting = self.selections.iter().filter(|_| !stale.is_empty());
+        let selecting = selecting.filter(|(_, selected)| !selected.is_disjoint(&stale));
+        for key in stale.iter().chain(selecting.map(|(key, _)| key)) {
+            names.extend(
+                catalog
+                    .ports_of(key)
+                    .iter()
+                    .map(|port| port.service.clone()),
+            );
+        }
+        let mut changed = Vec::new();
+        for name in names {
+            let inputs = BackendInputs {
+                services: self,
+                dataplanes,
+                context,
+            };
+            let new = catalog.get(&name).and_then(|port| inputs.build(port));
+            if self.backends.get(&name).map(Arc::as_ref) == new.as_ref() {
+                continue;
+            }
+            match new.as_ref().map(|new| new.port.kind) {
+                Some(TargetKind::MeshExternalService) => self.external_names.insert(name.clone()),
+                _ => self.external_names.remove(&name),
+            };
+            match new {
+                Some(new) => self.backends.insert(name.clone(), Arc::new(new)),
+                None => self.backends.remove(&name),
+            };
+            changed.push(name);
+        }
+        changed
+    }
+
+    /// Returns the MeshServices that a MeshMultiZoneService selects.
+    fn selected_by(
+        &self,
+        key: &ResourceKey,
+    ) -> impl Iterator<Item = (&ResourceKey, &IndexedMeshService)> + use<'_> {
+        let selected = self.selections.get(key).into_iter().flatten();
+        selected.filter_map(|key| self.by_key.get_key_value(key))
+    }
+
+    /// Returns all ports by generated name, as of the last batch.
+    pub(super) fn backends(&self) -> &OrdMap<Arc<str>, Arc<ServiceBackend>> {
+        &self.backends
+    }
+
+    /// Returns the generated names of the MeshExternalServices.
+    pub(super) fn external_names(&self) -> impl Iterator<Item = &Arc<str>> + Clone {
+        self.external_names.iter()
+    }
+
+    pub(super) fn has_externals(&self) -> bool {
+        !self.external_names.is_empty()
+    }
+
+    /// Returns the secrets that the MeshExternalService with this generated name references.
+    pub(super) fn secrets(&self, name: &str) -> impl Iterator<Item = &Arc<str>> + use<'_> {
+        let external = self
+            .backends
+            .get(name)
+            .and_then(|backend| backend.external.as_ref());
+        let first = external.and_then(|external| external.services.first());
+        first.into_iter().flat_map(|endpoint| &endpoint.secrets)
+    }
+
+    /// Returns the secrets that any MeshExternalService references.
+    pub(super) fn all_secrets(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.external_names().flat_map(|name| self.secrets(name))
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &ResourceKey> {
@@ -31,101 +193,5 @@ impl MeshServices {
 
     pub(super) fn is_empty(&self) -> bool {
         self.by_key.is_empty()
-    }
-
-    /// Returns every port for which this zone may have endpoints.
-    pub(super) fn exported_ports(&self, tables: &Tables) -> Vec<ExportedPort> {
-        let local_services = |multi_zone| {
-            let all = self.by_key.iter();
-            all.filter(move |(key, service)| {
-                IndexedMeshService::is_multi_zone(key) == Some(multi_zone)
-                    && (multi_zone || service.is_local)
-            })
-        };
-        let mut ports = Vec::new();
-        for (_, service) in local_services(false) {
-            for port in &service.spec.ports {
-                let endpoints = port_endpoints(service, port.port, tables);
-                ports.push(exported_port(
-                    service,
-                    false,
-                    (port.port, port.name()),
-                    endpoints,
-                ));
-            }
-        }
-        for (_, service) in local_services(true) {
-            let selector = service.spec.selector.mesh_service.as_ref();
-            let selector = selector.map(|selector| &selector.match_labels);
-            let members = local_services(false).filter(|(_, member)| {
-                // An empty label selector matches nothing.
-                selector.is_some_and(|selector| {
-                    !selector.is_empty() && match_rank(selector, &member.labels).is_some()
-                })
-            });
-            let members: Vec<_> = members.map(|(_, member)| member).collect();
-            for port in &service.spec.ports {
-                let members = members.iter();
-                let endpoints =
-                    members.flat_map(|member| port_endpoints(member, port.port, tables));
-                let endpoints = endpoints.collect();
-                ports.push(exported_port(
-                    service,
-                    true,
-                    (port.port, port.name()),
-                    endpoints,
-                ));
-            }
-        }
-        ports
-    }
-}
-
-/// Returns the endpoints of one port of a MeshService.
-fn port_endpoints(
-    service: &IndexedMeshService,
-    port: u32,
-    tables: &Tables,
-) -> BTreeSet<Arc<Endpoint>> {
-    let selector = &service.spec.selector;
-    let mut ports = service.spec.ports.iter();
-    let target = ports
-        .find(|candidate| candidate.port == port)
-        .and_then(|candidate| candidate.numeric_target_port());
-    let service_name = selector.dataplane_tags.get(SERVICE);
-    let services: Vec<_> = match service_name {
-        Some(name) => tables.services.get(name).into_iter().collect(),
-        None => tables
-            .services
-            .names()
-            .filter_map(|name| tables.services.get(name))
-            .collect(),
-    };
-    let selects = |endpoint: &Endpoint| match &selector.dataplane_ref {
-        Some(dataplane) => *dataplane.name == *endpoint.dataplane,
-        None => {
-            !selector.dataplane_tags.is_empty()
-                && match_rank(&selector.dataplane_tags, &endpoint.tags).is_some()
-        }
-    };
-    let endpoints = services.into_iter().flat_map(|service| &service.endpoints);
-    let selected =
-        endpoints.filter(|candidate| Some(candidate.port) == target && selects(candidate));
-    selected.cloned().collect()
-}
-
-fn exported_port(
-    service: &IndexedMeshService,
-    multi_zone: bool,
-    (port, port_name): (u32, String),
-    endpoints: BTreeSet<Arc<Endpoint>>,
-) -> ExportedPort {
-    ExportedPort {
-        multi_zone,
-        name: service.name.clone(),
-        namespace: service.namespace.clone(),
-        port,
-        port_name,
-        endpoints: endpoints.into_iter().collect(),
     }
 }

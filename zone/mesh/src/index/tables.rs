@@ -88,6 +88,13 @@ impl Tables {
         addresses.any(|ip| self.services.at_ip(ip).next().is_some())
             || self.services.has_dns_addresses()
             || !self.externals.is_empty()
+            || self.mesh_services.has_externals()
+    }
+
+    /// Returns the secrets that the ExternalServices or the MeshExternalService of `service`
+    /// reference.
+    pub(super) fn external_secrets(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
+        (self.externals.secrets(service)).chain(self.mesh_services.secrets(service))
     }
 
     /// Returns the services that the backends of `routes` resolve to.
@@ -137,6 +144,14 @@ impl Tables {
                 })
                 .collect(),
             catalog: self.catalog.clone(),
+            backends: services()
+                .filter_map(|name| {
+                    Some((
+                        name.clone(),
+                        self.mesh_services.backends().get(name)?.clone(),
+                    ))
+                })
+                .collect(),
             remote_ingress_count: context.ingress_routes.address_count,
             egresses: context.egresses.clone(),
             hosts: context.hosts.clone(),
@@ -164,12 +179,16 @@ impl Tables {
     ) -> UpstreamView {
         let external = ReferencedNames {
             services: self.externals.services(),
-            secrets: self.externals.all_secrets().cloned().collect(),
+            secrets: (self.externals.all_secrets())
+                .chain(self.mesh_services.all_secrets())
+                .cloned()
+                .collect(),
         };
         let remote_services = context.ingress_routes.remotes.get(&*self.mesh);
         UpstreamView {
             services: self.services.snapshot().clone(),
             last_protocols: self.last_protocols.all().clone(),
+            backends: self.mesh_services.backends().clone(),
             remote_services: remote_services.cloned().unwrap_or_default(),
             ..self.upstreams(external, proxy_tags, local, context)
         }

@@ -32,6 +32,8 @@ pub struct PodPort {
 /// What an address belongs to. If it belongs to several things, the first in this order wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AddressOwner {
+    /// The cluster IP of a Kubernetes Service that has a MeshService.
+    MeshService,
     ClusterIp,
     /// The index of an inbound, and its Dataplane. A sidecar serves the first inbound of a port.
     Pod(usize, Arc<str>),

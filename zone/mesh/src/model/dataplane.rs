@@ -186,6 +186,8 @@ pub(crate) fn service_and_mesh(tags: &Tags) -> Option<(&str, Option<&str>)> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IndexedInbound {
     pub(crate) service: Arc<str>,
+    /// The name that a MeshService's `targetPort` can refer to. May be empty.
+    pub(crate) name: Box<str>,
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) ready: bool,
     pub(crate) protocol: Option<Protocol>,
@@ -196,11 +198,13 @@ pub(crate) struct IndexedInbound {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PackedSidecar {
     spec: Bytes,
-    labels: CompactMap,
+    pub(crate) labels: CompactMap,
     /// Whether the proxy has outbounds or uses VIPs.
     pub(crate) is_client: bool,
     /// Whether the application reaches services through VIPs.
     pub(crate) uses_vips: bool,
+    /// Whether an outbound has a `backendRef`, or the proxy has `reachableBackends`.
+    pub(crate) has_backend_refs: bool,
 }
 
 impl PackedSidecar {
@@ -265,6 +269,7 @@ impl IndexedDataplane {
             labels: resource.labels.clone(),
             is_client: uses_vips || !networking.outbound.is_empty(),
             uses_vips,
+            has_backend_refs: has_backend_refs(&networking),
         });
         let pod_claims = pod_claims(&name, &networking);
         let Networking {
@@ -292,6 +297,13 @@ fn uses_vips(networking: &Networking) -> bool {
         .is_some_and(|transparent_proxying| transparent_proxying.redirect_port_outbound != 0)
 }
 
+fn has_backend_refs(networking: &Networking) -> bool {
+    let mut outbounds = networking.outbound.iter();
+    let mut redirection = networking.transparent_proxying.iter();
+    outbounds.any(|outbound| outbound.backend_ref.is_some())
+        || redirection.any(|settings| settings.reachable_backends.is_some())
+}
+
 fn is_builtin(gateway: &Gateway) -> bool {
     gateway.r#type == GatewayType::Builtin as i32
 }
@@ -317,6 +329,7 @@ impl IndexedInbound {
             .unwrap_or(&inbound.protocol);
         Some(Self {
             service: Arc::from(service.as_str()),
+            name: inbound.name.as_str().into(),
             ready: is_ready(&inbound),
             protocol: Protocol::parse(protocol),
             endpoint: Arc::new(Endpoint {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_resource::tags::{MESH, Tags};
 
-use crate::model::{Endpoint, ExportedPort, Service};
+use crate::model::{Endpoint, Service, ServiceBackend};
 
 /// The services that one mesh exports from this zone.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ExportedMesh {
     /// Name of the mesh.
     pub name: Arc<str>,
@@ -17,8 +17,11 @@ pub struct ExportedMesh {
     pub mtls: bool,
     /// Services sorted by name.
     pub services: Vec<ExportedService>,
-    /// The same instances by MeshService port, as clients in newer Kuma zones address them.
-    pub ports: Vec<ExportedPort>,
+    /// Whether other zones may address the instances by their service tags.
+    pub(crate) advertises_tags: bool,
+    /// The ports of this zone's MeshServices and of all MeshMultiZoneServices, sorted by their
+    /// generated names.
+    pub backends: Vec<Arc<ServiceBackend>>,
 }
 
 /// A service that this zone exports.
@@ -55,6 +58,7 @@ impl ExportedMesh {
             let internal = service
                 .internal
                 .iter()
+                .filter(|_| self.advertises_tags)
                 .flat_map(|internal_service| &internal_service.endpoints);
             let internal = internal.map(|endpoint| Tags::from(&endpoint.tags));
             let gateways = service.gateways.iter().map(|endpoint| {
@@ -66,7 +70,8 @@ impl ExportedMesh {
                 *counts.entry(tags).or_default() += 1;
             }
             let internal = counts.into_iter().map(|(tags, count)| (tags, count, false));
-            let external = service.external.iter().map(|tags| (tags.clone(), 1, true));
+            let external = service.external.iter().filter(|_| self.advertises_tags);
+            let external = external.map(|tags| (tags.clone(), 1, true));
             let all = internal.chain(external);
             all.map(|(tags, instances, external_service)| AvailableService {
                 tags,

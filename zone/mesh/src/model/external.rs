@@ -11,7 +11,9 @@ use torii_resource::meta::label;
 use torii_resource::tags::SERVICE;
 use torii_resource::{CompactMap, Resource, ResourceKey, Stamp, kinds};
 
-/// A decoded ExternalService.
+use crate::model::ListedEndpoint;
+
+/// A decoded ExternalService, or one endpoint of a MeshExternalService.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IndexedExternalService {
     /// Key of the ExternalService.
@@ -35,6 +37,8 @@ pub struct IndexedExternalService {
     /// The last version with valid inline certificates. Set only while those of this version are
     /// invalid.
     pub last_known_good: Option<Arc<Self>>,
+    /// Set if this is an endpoint of a MeshExternalService.
+    pub listed: Option<ListedEndpoint>,
 }
 
 impl IndexedExternalService {
@@ -60,6 +64,7 @@ impl IndexedExternalService {
             tls,
             insecure_skip_verify: resource.label(label::INSECURE_SKIP_VERIFY) == Some("true"),
             last_known_good: None,
+            listed: None,
         })
     }
 

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use prost_types::value::Kind as Value;
 
+use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::mesh::v1alpha1::{
     CertificateAuthorityBackend, LoggingBackend, Mesh, TracingBackend,
@@ -67,6 +68,18 @@ impl MeshSettings {
                 .routing
                 .as_ref()
                 .is_some_and(|routing| routing.zone_egress)
+    }
+
+    /// Returns whether MeshExternalServices are denied by default.
+    pub fn forbids_external_services(&self) -> bool {
+        let routing = self.spec.routing.as_ref();
+        routing.is_some_and(|routing| routing.default_forbid_mesh_external_service_access)
+    }
+
+    /// Returns `meshServices.mode`.
+    pub fn services_mode(&self) -> Mode {
+        let settings = self.spec.mesh_services.as_ref();
+        settings.map_or(Mode::Disabled, |settings| settings.mode())
     }
 
     /// Returns whether endpoints in the local zone are preferred.

@@ -1,123 +1,182 @@
-//! MeshService and MeshMultiZoneService, which clients in newer Kuma zones use to address services
-//! and ports (targetref §5.1, §5.3).
-//!
-//! Torii's own proxies do not use these kinds, but Kuma clients connect to the zone ingress with
-//! SNIs derived from them.
+//! Decoded MeshServices, MeshExternalServices and MeshMultiZoneServices, and their ports as
+//! destinations (targetref §5).
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use serde::Deserialize;
-
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::outbound::BackendRef as OutboundRef;
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::mesh_external_service::{ExternalProtocol, MeshExternalServiceSpec};
+use torii_resource::kinds::mesh_multi_zone_service::MeshMultiZoneServiceSpec;
+use torii_resource::kinds::mesh_service::MeshServiceSpec;
+use torii_resource::kinds::{MeshExternalService, MeshMultiZoneService, MeshService};
 use torii_resource::meta::label;
-use torii_resource::tags::Tags;
-use torii_resource::{CompactMap, Resource, ResourceKey};
+use torii_resource::targetref::{BackendRef, TargetKind, TargetRef};
+use torii_resource::{CompactMap, Resource, Violations};
 
-use crate::model::Endpoint;
+use crate::catalog::CatalogPort;
+use crate::model::{RemoteService, Service};
+use crate::protocol::Protocol;
+use crate::view::ExternalServiceView;
 
-/// A port of a MeshService or MeshMultiZoneService, with its endpoints in this zone.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExportedPort {
-    /// True for a MeshMultiZoneService, false for a MeshService of this zone.
-    pub multi_zone: bool,
-    /// Display name of the service.
-    pub name: String,
-    /// Kubernetes namespace of the service, if any.
-    pub namespace: Option<String>,
-    /// The port that clients use.
-    pub port: u32,
-    /// Name of the port, or its number if it is unnamed.
-    pub port_name: String,
-    /// The ready endpoints, sorted.
-    pub endpoints: Vec<Arc<Endpoint>>,
+/// One port of a MeshService, MeshExternalService or MeshMultiZoneService, with its endpoints.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ServiceBackend {
+    /// The port and its service.
+    pub port: Arc<CatalogPort>,
+    /// The SPIFFE IDs of the service's proxies, sorted. Empty if none is known.
+    pub identities: Vec<String>,
+    /// Whether the service belongs to another zone.
+    pub is_remote: bool,
+    /// The inbounds in this zone. `None` if the service cannot have any.
+    pub local: Option<Service>,
+    /// The ingresses of the other zones that have the service.
+    pub remote: Option<RemoteService>,
+    /// The endpoints of a MeshExternalService, if it has any and this zone may use them.
+    pub external: Option<ExternalServiceView>,
 }
 
-/// A decoded MeshService or MeshMultiZoneService.
-#[derive(Clone, Debug, PartialEq, Eq)]
+impl ServiceBackend {
+    /// Returns whether both differ at most in their endpoints in the mesh, which clusters and
+    /// listeners do not depend on.
+    pub fn has_same_cluster(&self, other: &Self) -> bool {
+        (&self.port, &self.identities, &self.external)
+            == (&other.port, &other.identities, &other.external)
+    }
+}
+
+/// A decoded service of any of the three kinds.
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct IndexedMeshService {
-    pub(crate) name: String,
-    pub(crate) namespace: Option<String>,
+    /// Always includes the display name.
     pub(crate) labels: CompactMap,
-    /// Whether the service belongs to this zone rather than being synced from another.
-    pub(crate) is_local: bool,
-    pub(crate) spec: MeshServiceSpec,
+    pub(crate) spec: ServiceDefinition,
 }
 
-/// The fields of the spec that the index uses.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct MeshServiceSpec {
-    pub(crate) selector: Selector,
-    pub(crate) ports: Vec<MeshServicePort>,
-}
-
-/// Selects the Dataplanes or MeshServices that belong to a service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Selector {
-    pub(crate) dataplane_tags: Tags,
-    pub(crate) dataplane_ref: Option<DataplaneRef>,
-    pub(crate) mesh_service: Option<MatchLabels>,
-}
-
-/// A reference to a Dataplane by name.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(crate) struct DataplaneRef {
-    pub(crate) name: String,
-}
-
-/// Labels that a MeshService must have.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct MatchLabels {
-    pub(crate) match_labels: BTreeMap<String, String>,
-}
-
-/// A service port. Named target ports are not supported.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct MeshServicePort {
-    pub(crate) port: u32,
-    pub(crate) name: String,
-    pub(crate) target_port: Option<serde_json::Value>,
-}
-
-impl MeshServicePort {
-    /// Returns the inbound port of the instances, if it is numeric.
-    pub(crate) fn numeric_target_port(&self) -> Option<u32> {
-        self.target_port.as_ref()?.as_u64()?.try_into().ok()
-    }
-
-    /// Returns the name of the port, or its number if it is unnamed.
-    pub(crate) fn name(&self) -> String {
-        if self.name.is_empty() {
-            self.port.to_string()
-        } else {
-            self.name.clone()
-        }
-    }
+/// The spec of a service.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum ServiceDefinition {
+    Service(MeshServiceSpec),
+    MultiZone(MeshMultiZoneServiceSpec),
+    External {
+        spec: Box<MeshExternalServiceSpec>,
+        /// Set only while the inline certificates of `spec` are invalid.
+        last_known_good: Option<Box<MeshExternalServiceSpec>>,
+    },
 }
 
 impl IndexedMeshService {
-    /// Returns `Some(true)` for a MeshMultiZoneService, `Some(false)` for a MeshService, and `None`
-    /// for other kinds.
-    pub(crate) fn is_multi_zone(key: &ResourceKey) -> Option<bool> {
-        match key.kind.as_str() {
-            "MeshService" => Some(false),
-            "MeshMultiZoneService" => Some(true),
+    /// Returns the kind with this name, if it is one of the three.
+    pub(crate) fn kind(name: &str) -> Option<TargetKind> {
+        match name {
+            "MeshService" => Some(TargetKind::MeshService),
+            "MeshExternalService" => Some(TargetKind::MeshExternalService),
+            "MeshMultiZoneService" => Some(TargetKind::MeshMultiZoneService),
             _ => None,
         }
     }
 
-    /// Decodes a service. A service with an invalid spec selects nothing.
-    pub(crate) fn decode(resource: &Resource) -> Self {
-        Self {
-            name: resource.display_name().to_owned(),
-            namespace: resource.label(label::NAMESPACE).map(str::to_owned),
-            labels: resource.labels.clone(),
-            is_local: resource.label(label::ORIGIN) != Some("global"),
-            spec: serde_json::from_slice(&resource.spec).unwrap_or_default(),
+    /// Decodes a service and its valid ports. Of several ports with the same number, the first is
+    /// used.
+    ///
+    /// # Errors
+    /// Fails if a field has the wrong type.
+    pub(crate) fn decode(
+        kind: TargetKind,
+        resource: &Resource,
+        last_known_good: Option<&Resource>,
+    ) -> Result<(Self, Vec<CatalogPort>), Violations> {
+        let port = |port: u32, name: &Option<String>, protocol: &str| {
+            let protocol = Protocol::parse(protocol).unwrap_or(Protocol::Tcp);
+            CatalogPort::new(
+                resource,
+                kind,
+                (port, name.as_deref().unwrap_or_default()),
+                protocol,
+            )
+        };
+        let (mut ports, spec): (Vec<_>, _) = match kind {
+            TargetKind::MeshExternalService => {
+                let decode =
+                    |resource: &Resource| MeshExternalService::decode(&resource.spec).map(Box::new);
+                let spec = decode(resource)?;
+                let only = port(spec.r#match.port, &None, external_protocol(&spec).as_str());
+                let last_known_good = last_known_good.and_then(|previous| decode(previous).ok());
+                (
+                    vec![only],
+                    ServiceDefinition::External {
+                        spec,
+                        last_known_good,
+                    },
+                )
+            }
+            TargetKind::MeshMultiZoneService => {
+                let spec = MeshMultiZoneService::decode(&resource.spec)?;
+                let ports =
+                    (spec.ports.iter()).map(|own| port(own.port, &own.name, &own.app_protocol));
+                (ports.collect(), ServiceDefinition::MultiZone(spec))
+            }
+            _ => {
+                let spec = MeshService::decode(&resource.spec)?;
+                let ports =
+                    (spec.ports.iter()).map(|own| port(own.port, &own.name, &own.app_protocol));
+                (ports.collect(), ServiceDefinition::Service(spec))
+            }
+        };
+        let mut seen = BTreeSet::new();
+        ports.retain(|port| (1..=65_535).contains(&port.port) && seen.insert(port.port));
+        let mut labels = resource.labels.clone();
+        labels.insert(label::DISPLAY_NAME, resource.display_name());
+        Ok((Self { labels, spec }, ports))
+    }
+
+    /// Returns the spec if this is a MeshService.
+    pub(crate) fn mesh_service(&self) -> Option<&MeshServiceSpec> {
+        match &self.spec {
+            ServiceDefinition::Service(spec) => Some(spec),
+            _ => None,
         }
     }
+
+    /// Returns whether this is a MeshMultiZoneService that selects `other`.
+    pub(crate) fn selects(&self, other: &Self) -> bool {
+        let ServiceDefinition::MultiZone(spec) = &self.spec else {
+            return false;
+        };
+        other.mesh_service().is_some() && spec.selector.selects(&other.labels)
+    }
+
+    /// Returns the zone that the service belongs to, if there is one and it is not `own_zone`.
+    pub(crate) fn remote_zone(&self, own_zone: &str) -> Option<&str> {
+        let may_be_remote = match self.spec {
+            ServiceDefinition::Service(_) => self.labels.get(label::ORIGIN) == Some("global"),
+            ServiceDefinition::External { .. } => !own_zone.is_empty(),
+            ServiceDefinition::MultiZone(_) => false,
+        };
+        let zone = self.labels.get(label::ZONE);
+        zone.filter(|zone| may_be_remote && !zone.is_empty() && *zone != own_zone)
+    }
+}
+
+pub(super) fn external_protocol(spec: &MeshExternalServiceSpec) -> Protocol {
+    match spec.r#match.protocol {
+        ExternalProtocol::Tcp => Protocol::Tcp,
+        ExternalProtocol::Grpc => Protocol::Grpc,
+        ExternalProtocol::Http => Protocol::Http,
+        ExternalProtocol::Http2 => Protocol::Http2,
+    }
+}
+
+/// Converts the reference of a Dataplane's outbound. Returns `None` if its kind is invalid.
+pub(crate) fn outbound_backend(reference: &OutboundRef) -> Option<BackendRef> {
+    Some(BackendRef {
+        target: TargetRef {
+            kind: IndexedMeshService::kind(&reference.kind)?,
+            name: reference.name.clone(),
+            labels: reference.labels.clone(),
+            ..TargetRef::default()
+        },
+        port: Some(reference.port),
+        weight: 1,
+    })
 }

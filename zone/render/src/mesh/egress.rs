@@ -84,6 +84,14 @@ pub(crate) fn build_egress_route(
         .map(|permission| rbac::filter(&mesh.sidecar.mesh.name, cluster, permission))
         .collect();
     filters.dedup();
+    if client.upstreams.backends.contains_key(service.as_str()) {
+        // TrafficPermissions do not apply to a MeshExternalService.
+        let mesh = &mesh.sidecar.mesh;
+        let deny = mesh
+            .forbids_external_services()
+            .then(|| rbac::filter(&mesh.name, cluster, None));
+        filters = Vec::from_iter(deny);
+    }
     filters.push(filter(&inbound, &rules));
     let tls = context::downstream_mesh(&mesh.sidecar.mesh.name);
     let chain = FilterChain {

@@ -24,6 +24,7 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::{
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use torii_resource::kinds::mesh_external_service::{ExternalTlsVersion, ExternalTlsVersions};
 
 use crate::tls::secret;
 use crate::wire;
@@ -101,12 +102,13 @@ fn mesh_server_socket(mesh: &str, ca: SecretName, peers: Vec<SubjectAltNameMatch
 
 /// Builds the mTLS socket for connections to another proxy (gateway-xds §4.6).
 pub fn upstream_mesh(tls: &ir::MeshTls) -> TlsSocket {
-    let peer = MatchPattern::Exact(tls.peer_id.clone());
+    let peers = tls.peer_ids.iter();
+    let peers = peers.map(|id| san_matcher(SanType::Uri, san_pattern(id)));
     let (identity, ca) = (
         SecretName::identity(&tls.own_mesh),
         SecretName::ca(&tls.peer_mesh),
     );
-    let mut common = mesh_context(&identity, &ca, vec![san_matcher(SanType::Uri, peer)]);
+    let mut common = mesh_context(&identity, &ca, peers.collect());
     common.alpn_protocols = vec![MESH_ALPN.to_owned()];
     let context = UpstreamTlsContext {
         common_tls_context: Some(common),
@@ -185,7 +187,7 @@ pub fn upstream_external(tls: &ir::OriginateTls, system_ca: &str) -> TransportSo
     let validation = tls.validation.as_ref();
     let validation = validation.map(|validation| validation_context(validation, system_ca));
     let common = CommonTlsContext {
-        tls_params: Some(external_client_parameters()),
+        tls_params: Some(external_versions(tls.versions)),
         tls_certificates: tls
             .client_certificate
             .iter()
@@ -212,6 +214,22 @@ pub(crate) fn external_client_parameters() -> TlsParameters {
     }
 }
 
+fn external_versions(versions: ExternalTlsVersions) -> TlsParameters {
+    let or = |version, default| match version {
+        ExternalTlsVersion::Auto => default,
+        ExternalTlsVersion::Tls10 => TlsProtocol::TlSv10 as i32,
+        ExternalTlsVersion::Tls11 => TlsProtocol::TlSv11 as i32,
+        ExternalTlsVersion::Tls12 => TlsProtocol::TlSv12 as i32,
+        ExternalTlsVersion::Tls13 => TlsProtocol::TlSv13 as i32,
+    };
+    let defaults = external_client_parameters();
+    TlsParameters {
+        tls_minimum_protocol_version: or(versions.min, defaults.tls_minimum_protocol_version),
+        tls_maximum_protocol_version: or(versions.max, defaults.tls_maximum_protocol_version),
+        ..defaults
+    }
+}
+
 fn validation_context(
     validation: &ir::ServerValidation,
     system_ca: &str,
@@ -220,9 +238,10 @@ fn validation_context(
         Some(pem) => Specifier::InlineString(pem.expose().to_owned()),
         None => Specifier::Filename(system_ca.to_owned()),
     };
-    let names = validation.subject_name.iter().flat_map(|name| {
-        [SanType::Dns, SanType::IpAddress]
-            .map(|san_type| san_matcher(san_type, MatchPattern::Exact(name.clone())))
+    let subject = validation.subject_name.clone().map(MatchPattern::Exact);
+    let alt_names = validation.alt_names.iter().map(san_pattern);
+    let names = subject.into_iter().chain(alt_names).flat_map(|pattern| {
+        [SanType::Dns, SanType::IpAddress].map(|san_type| san_matcher(san_type, pattern.clone()))
     });
     CertificateValidationContext {
         trusted_ca: secret::data_source(trusted_ca),
@@ -244,6 +263,13 @@ pub fn socket_match(host: &str, metadata: &[u8], socket: &TransportSocket) -> Ve
     wire::append(&mut body, 2, metadata);
     wire::append(&mut body, 3, &socket.encode_to_vec());
     body
+}
+
+fn san_pattern(name: &ir::SanMatch) -> MatchPattern {
+    match name {
+        ir::SanMatch::Exact(name) => MatchPattern::Exact(name.clone()),
+        ir::SanMatch::Prefix(prefix) => MatchPattern::Prefix(prefix.clone()),
+    }
 }
 
 fn san_matcher(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {

@@ -354,7 +354,6 @@ networking:
         "networking.outbound[0].port: an inbound or an earlier outbound",
         "networking.outbound[1].port: 0 is not a valid port",
         "networking.outbound[2].address: cannot listen on 'here'",
-        "networking.outbound[3].tags: backendRef is not supported",
     ] {
         assert!(errors.contains(expected), "{expected}: {errors}");
     }

@@ -156,10 +156,13 @@ spec: {selector: {meshService: {matchLabels: {team: a}}}, ports: [{port: 8080}]}
         .unwrap();
     let endpoints = resources_as_json(&rendered.resources, TypeUrl::Endpoint);
     for (name, cluster) in [
-        ("sni.msvc.default.east.api.http", "default:api.8080.ms"),
+        (
+            "sni.msvc.default.east.api.http",
+            "default:default_api___msvc_8080",
+        ),
         (
             "sni.mzsvc.default.everywhere.8080",
-            "default:everywhere.8080.mzms",
+            "default:default_everywhere___mzsvc_8080",
         ),
     ] {
         let has_sni = |chain: &&Value| chain["filterChainMatch"]["serverNames"][1] == name;

@@ -26,6 +26,7 @@ mod loop_guard;
 mod policies;
 mod properties;
 mod renderer;
+mod services;
 mod sidecar;
 mod support;
 mod tls;

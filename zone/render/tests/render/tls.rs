@@ -208,21 +208,24 @@ fn envoy_accepts_every_tls_context() {
         source: ResourceRef::of::<kinds::Mesh>("", "m").field("mtls"),
         own_mesh: "m".into(),
         peer_mesh: "m".into(),
-        peer_id: format!("spiffe://m/{service}"),
+        peer_ids: vec![ir::SanMatch::Exact(format!("spiffe://m/{service}"))],
         sni: format!("{service}{{mesh=m}}"),
     };
     let plain = ir::OriginateTls {
         sni: "httpbin.com".to_owned(),
         allow_renegotiation: false,
+        versions: Default::default(),
         validation: None,
         client_certificate: None,
     };
     let verified = |sni: &str, subject_name: Option<&str>| ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: true,
+        versions: Default::default(),
         validation: Some(ir::ServerValidation {
             ca: Some(SecretString::new(&ca)),
             subject_name: subject_name.map(str::to_owned),
+            alt_names: Vec::new(),
         }),
         client_certificate: Some(server.clone().into()),
     };

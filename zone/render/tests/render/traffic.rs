@@ -9,6 +9,7 @@ mod external_tls;
 mod network;
 mod on_demand;
 mod retries;
+mod services;
 
 const MTLS: &str = "mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}";
 

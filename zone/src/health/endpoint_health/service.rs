@@ -7,6 +7,7 @@ use std::sync::Arc;
 use torii_ir::Endpoint;
 use torii_mesh::{Index, Instance, ProxyId};
 use torii_proto::torii::status::v1::{Category, Problem, Severity};
+use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Kind as _, ResourceKey, kinds};
 
 use super::endpoint::UnhealthyReason;
@@ -170,6 +171,8 @@ impl DegradedService {
             "check that the application is running and listens on that address, set serviceAddress if it listens on another one, or delete its Dataplane if it was removed permanently"
         } else if resource.kind.as_str() == kinds::ExternalService::DESCRIPTOR.name {
             "check that it is running, that the proxy is allowed to connect to it, and that networking.tls matches its certificate and TLS settings, because a failed handshake also counts"
+        } else if resource.kind.as_str() == kinds::MeshExternalService::DESCRIPTOR.name {
+            "check that it is running, that the proxy is allowed to connect to it, and that spec.tls matches its certificate and TLS settings, because a failed handshake also counts"
         } else {
             "check that it is running and that the proxy is allowed to connect to it"
         };

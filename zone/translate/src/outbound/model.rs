@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{PodPort, SidecarProxy};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
-use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{Inbound, Outbound as Spec};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Dataplane;
 use torii_resource::tags::{SERVICE, Tags};
@@ -92,7 +92,21 @@ pub fn outbounds<'a>(
         let Some(outbound) = ServedOutbound::from_dataplane(proxy, index) else {
             continue;
         };
-        let error = validate(spec, &outbound).or_else(|| {
+        if let Some(reference) = spec.backend_ref.as_ref().filter(|_| spec.tags.is_empty()) {
+            // The service may be created later, so this is not an error of the Dataplane.
+            let location = DiagnosticLocation {
+                xds_name: &outbound.listener_name(),
+                resource: dataplane,
+            };
+            let reason = format!(
+                "no {} matches, or it does not have this port, so the outbound has no listener: create the service or correct the reference",
+                reference.kind
+            );
+            let field = format!("networking.outbound[{index}].backendRef");
+            report.note(location, field, reason);
+            continue;
+        }
+        let error = validate(&outbound).or_else(|| {
             let is_duplicate = !in_use.insert((outbound.address, outbound.port));
             let reason = "an inbound or an earlier outbound has the same address and port: remove one of them";
             is_duplicate.then(|| ("port", reason.to_owned()))
@@ -135,14 +149,9 @@ fn or_default<'a>(value: &'a str, fallback: &'a str) -> &'a str {
     if value.is_empty() { fallback } else { value }
 }
 
-fn validate(spec: &Spec, outbound: &ServedOutbound<'_>) -> Option<(&'static str, String)> {
+fn validate(outbound: &ServedOutbound<'_>) -> Option<(&'static str, String)> {
     if outbound.service.is_empty() {
-        let reason = if spec.backend_ref.is_some() {
-            format!("backendRef is not supported: use the {SERVICE} tag")
-        } else {
-            format!("missing required tag {SERVICE}")
-        };
-        return Some(("tags", reason));
+        return Some(("tags", format!("missing required tag {SERVICE}")));
     }
     if outbound.address.parse::<IpAddr>().is_err() {
         let reason = format!("cannot listen on '{}': use an IP address", outbound.address);

@@ -4,11 +4,13 @@
 use std::sync::Arc;
 
 use torii_mesh::{
-    ExternalServiceView, IndexedExternalService, Protocol, RemoteService, Service, UpstreamView,
+    ExternalServiceView, IndexedExternalService, Protocol, RemoteService, Service, ServiceBackend,
+    UpstreamView,
 };
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags, match_rank};
+use torii_resource::targetref::TargetKind;
 
-use crate::upstream::name;
+use crate::upstream::{name, service_backend};
 
 /// The properties of a destination that affect its routes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub struct ServiceInfo<'a> {
     pub(crate) external: Option<&'a ExternalServiceView>,
     /// The service in other zones.
     pub(crate) remote: Option<&'a RemoteService>,
+    /// Set if the service is a port of a MeshService, MeshExternalService or MeshMultiZoneService.
+    pub backend: Option<&'a ServiceBackend>,
     /// The last known protocol, if the service has lost its endpoints.
     last_protocol: Option<Protocol>,
 }
@@ -47,7 +51,17 @@ impl<'a> ServiceInfo<'a> {
         let Some(name) = name::service(destination) else {
             return Self::default();
         };
+        if let Some(backend) = upstream.backends.get(name) {
+            return Self {
+                service: backend.local.as_ref(),
+                external: backend.external.as_ref(),
+                remote: backend.remote.as_ref(),
+                backend: Some(backend),
+                last_protocol: None,
+            };
+        }
         Self {
+            backend: None,
             service: upstream.services.get(name).map(Arc::as_ref),
             external: upstream.externals.get(name).map(Arc::as_ref),
             remote: upstream.remote_services.get(name).map(Arc::as_ref),
@@ -66,9 +80,23 @@ impl<'a> ServiceInfo<'a> {
         common.filter(|protocol| protocol.is_http())
     }
 
+    /// Returns whether endpoints in other zones get traffic only when the local ones are unhealthy,
+    /// unless a policy says otherwise. This is always so for a MeshMultiZoneService.
+    pub fn prefers_local_zone(&self, upstream: &UpstreamView) -> bool {
+        match self.backend {
+            Some(backend) => {
+                backend.port.kind == TargetKind::MeshMultiZoneService && !upstream.zone.is_empty()
+            }
+            None => upstream.prefers_local_zone(),
+        }
+    }
+
     /// Returns the protocols of all backends of a destination, with `None` for an unknown one.
     /// Empty if the service never had endpoints.
     pub fn protocols(&self, destination: &Tags) -> Vec<Option<Protocol>> {
+        if let Some(backend) = self.backend {
+            return vec![Some(backend.port.protocol)];
+        }
         let local = self.service.filter(|service| service.inbound_count > 0);
         let local = local.map(|service| service.protocol);
         let remote = self.remote.map(RemoteService::protocol);
@@ -99,6 +127,9 @@ pub fn external_protocol(services: &[&Arc<IndexedExternalService>]) -> Option<Pr
 /// Returns how a destination is reached and which protocol it uses.
 pub fn destination_info(upstream: &UpstreamView, destination: &Tags) -> DestinationInfo {
     let info = ServiceInfo::lookup(upstream, destination);
+    if let Some(backend) = info.backend {
+        return service_backend::destination_info(upstream, backend);
+    }
     let matched = info.matching_externals(destination);
     let kind = upstream_kind(upstream, info, !matched.is_empty());
     let tagged = destination

@@ -12,7 +12,7 @@ use torii_resource::tags::{SERVICE, Tags};
 use crate::policy::{circuit_breaker, health_check};
 use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use crate::upstream::policies::PolicySource;
-use crate::upstream::{external, name, resolve, sni};
+use crate::upstream::{external, name, resolve, service_backend, sni};
 
 /// Service name in the identity of a zone egress.
 const ZONE_EGRESS: &str = "zone-egress";
@@ -120,20 +120,30 @@ fn mesh_upstream(
         let mesh = &view.mesh.name;
         let source = ResourceRef::of::<Mesh>("", mesh.clone()).field("mtls");
         let service = name::service(spec.destination).unwrap_or_default();
-        let sni = sni::sni(service, spec.destination, mesh).inspect_err(|reason| {
+        let backend = view.backends.get(service);
+        let sni = match backend {
+            Some(backend) => Ok(sni::backend_sni(mesh, &backend.port)),
+            None => sni::sni(service, spec.destination, mesh),
+        };
+        let sni = sni.inspect_err(|reason| {
             let location = DiagnosticLocation {
                 xds_name: spec.name,
                 resource: &source.resource.key(),
             };
             report.error(location, "mtls", reason);
         });
-        let peer = if through_egress { ZONE_EGRESS } else { service };
+        let exact = |peer| vec![ir::SanMatch::Exact(format!("spiffe://{mesh}/{peer}"))];
+        let peer_ids = match backend {
+            _ if through_egress => exact(ZONE_EGRESS),
+            Some(backend) => service_backend::peer_ids(mesh, backend),
+            None => exact(service),
+        };
         tls = Some(ir::MeshTls {
             sni: sni.ok()?,
             source,
             own_mesh: view.own_mesh.clone(),
             peer_mesh: mesh.clone(),
-            peer_id: format!("spiffe://{mesh}/{peer}"),
+            peer_ids,
         });
     }
     let egress_host = through_egress.then(|| egress_host(view, spec.destination));
@@ -206,7 +216,7 @@ mod tests {
             let Upstream::Mesh { tls: Some(tls), .. } = &cluster.upstream else {
                 panic!("{cluster:?}");
             };
-            assert_eq!(tls.peer_id, peer);
+            assert_eq!(tls.peer_ids, [ir::SanMatch::Exact(peer.to_owned())]);
             assert_eq!(tls.sni, "echo{mesh=m,version=1}");
             assert_eq!((&*tls.own_mesh, &*tls.peer_mesh), ("m", "m"));
         }

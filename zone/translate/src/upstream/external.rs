@@ -1,5 +1,7 @@
-//! Translates ExternalServices into the endpoints of a cluster outside the mesh (gateway-xds §4.7).
+//! Translates ExternalServices and MeshExternalServices into the endpoints of a cluster outside the
+//! mesh (gateway-xds §4.7, targetref §5.2).
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -7,11 +9,15 @@ use bytes::Bytes;
 
 use torii_ir::name::trim_trailing_dot;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstream};
-use torii_mesh::{IndexedExternalService, MissingSecretPolicy, SecretData, UpstreamView};
+use torii_mesh::{
+    IndexedExternalService, ListedEndpoint, MissingSecretPolicy, SecretData, UpstreamView,
+};
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
-use torii_resource::kinds::ExternalService;
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::mesh_external_service::{ExternalSanType, ExternalTlsVersions};
+use torii_resource::kinds::{ExternalService, MeshExternalService};
 use torii_resource::tags::{EXTERNAL_SERVICE, Tags};
 
 use crate::last_known_good;
@@ -54,6 +60,11 @@ pub(super) fn upstream(
         }
         endpoints.extend(served);
     }
+    let orders: BTreeSet<u32> = endpoints.iter().map(|entry| entry.failover_order).collect();
+    for entry in &mut endpoints {
+        let lower = orders.range(..entry.failover_order).count();
+        entry.failover_order = u32::try_from(lower).unwrap_or(u32::MAX);
+    }
     (!endpoints.is_empty()).then_some(Upstream::External {
         endpoints,
         ipv6: view.ipv6,
@@ -82,16 +93,30 @@ fn endpoint(
     service: &IndexedExternalService,
     version: SecretVersion,
 ) -> Result<ir::ExternalEndpoint, FieldError> {
-    const ADDRESS: &str = "networking.address";
+    let (address, tls_path) = match &service.listed {
+        None => {
+            let resource = ResourceRef::from_key::<ExternalService>(&service.key);
+            (resource.field("networking.address"), "networking.tls")
+        }
+        Some(listed) => {
+            let resource = ResourceRef {
+                kind: MeshExternalService::DESCRIPTOR.name,
+                mesh: view.mesh.name.clone(),
+                name: service.key.name.as_str().into(),
+            };
+            let field = format!("spec.endpoints[{}].address", listed.index);
+            (resource.field(field), "spec.tls.verification")
+        }
+    };
     let (host, port) = service.host_and_port().ok_or_else(|| {
         let reason = format!("invalid address '{}': must be HOST:PORT", service.address);
-        (ADDRESS.to_owned(), reason)
+        (address.field.to_string(), reason)
     })?;
     // `hosts` contains the hostnames that resolve to the proxy's own host.
     let mut resolved = view.hosts.resolve(host).into_iter();
     if let Some(loop_reason) = resolved.find_map(|ip| view.local_addresses.loop_reason(&ip, port)) {
         let reason = format!("'{}' {}", service.address, loop_reason.reason());
-        return Err((ADDRESS.to_owned(), reason));
+        return Err((address.field.to_string(), reason));
     }
     let secret = |name: &str| match view.secrets.get(name) {
         Some(data) => Ok(Some(version(data).clone())),
@@ -107,23 +132,47 @@ fn endpoint(
         .map(|tls| originate_tls(host, tls, &secret));
     let mut tls = tls
         .transpose()
-        .map_err(|(field, reason)| (format!("networking.tls.{field}"), reason))?;
+        .map_err(|(field, reason)| (format!("{tls_path}.{field}"), reason))?;
     if let Some(tls) = tls.as_mut().filter(|_| service.insecure_skip_verify) {
         tls.validation.take_if(|validation| validation.ca.is_none());
     }
     let mut tags = service.tags.clone();
-    if tls.is_some() {
-        // Two ExternalServices with the same tags may have different TLS settings.
-        tags.extend([(EXTERNAL_SERVICE, &service.key.name)]);
+    if let Some(tls) = &mut tls {
+        // Two endpoints with the same tags may have different TLS settings.
+        let mut name = service.key.name.clone();
+        if let Some(listed) = &service.listed {
+            name = format!("{name}/{}", listed.index);
+            add_listed_settings(listed, tls);
+        }
+        tags.insert(EXTERNAL_SERVICE, name);
     }
     let endpoint = ir::Endpoint {
         host: host.to_owned(),
         port,
         weight: 1,
         tags,
-        source: ResourceRef::from_key::<ExternalService>(&service.key).field(ADDRESS),
+        source: address,
     };
-    Ok(ir::ExternalEndpoint { endpoint, tls })
+    Ok(ir::ExternalEndpoint {
+        endpoint,
+        failover_order: service.listed.as_ref().map_or(0, |listed| listed.priority),
+        tls,
+    })
+}
+
+/// Adds the TLS settings that only a MeshExternalService has.
+fn add_listed_settings(listed: &ListedEndpoint, tls: &mut ir::OriginateTls) {
+    tls.versions = listed.tls_versions;
+    let validation = tls.validation.as_mut();
+    if let Some(validation) = validation.filter(|validation| validation.subject_name.is_some()) {
+        // Envoy rejects an empty prefix.
+        let names = listed.alt_names.iter().filter(|san| !san.value.is_empty());
+        let names = names.map(|san| match san.r#type {
+            ExternalSanType::Exact => ir::SanMatch::Exact(san.value.clone()),
+            ExternalSanType::Prefix => ir::SanMatch::Prefix(san.value.clone()),
+        });
+        validation.alt_names = names.collect();
+    }
 }
 
 /// Returns whether a valid TLS context can be built for this host. `contents` looks up a Secret by
@@ -185,9 +234,11 @@ fn originate_tls(
     Ok(ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
+        versions: ExternalTlsVersions::default(),
         validation: Some(ir::ServerValidation {
             ca: ca.map(|ca| ir::SecretString::new(ca.as_str())),
             subject_name: (!tls.skip_hostname_verification).then(|| subject_name.to_owned()),
+            alt_names: Vec::new(),
         }),
         client_certificate: client.map(ir::Certificate::from),
     })

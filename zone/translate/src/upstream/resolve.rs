@@ -10,10 +10,12 @@ use torii_ir::{
     DiagnosticLocation, Diagnostics, Endpoint, Endpoints, NoEndpointsReason, ResourceRef,
 };
 use torii_mesh::{Egress, HostAddresses, LocalAddresses, UpstreamView};
+use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode;
 use torii_resource::tags::{Tags, match_rank};
 use torii_resource::{CompactMap, kinds};
 
 use crate::upstream::backend::{self, ServiceInfo, UpstreamKind};
+use crate::upstream::service_backend;
 
 /// Maximum weight of an endpoint. Envoy sums the weights of a locality in 32 bits.
 const MAX_WEIGHT: u32 = 1 << 20;
@@ -26,8 +28,12 @@ pub fn endpoints(
     report: &mut Diagnostics,
 ) -> Endpoints {
     let endpoints = addresses(upstream, (cluster, destination), kind, report);
-    let prefers_zone = upstream.prefers_local_zone();
-    let reason = || no_endpoints_reason(upstream, ServiceInfo::lookup(upstream, destination));
+    let info = ServiceInfo::lookup(upstream, destination);
+    let prefers_zone = info.prefers_local_zone(upstream);
+    let reason = || match info.backend {
+        Some(backend) => service_backend::no_endpoints_reason(upstream, backend),
+        None => no_endpoints_reason(upstream, info),
+    };
     Endpoints {
         preferred_zone: prefers_zone.then(|| upstream.zone.clone()),
         no_endpoints: endpoints.is_empty().then(reason),
@@ -64,12 +70,20 @@ pub fn addresses(
             .collect()
     };
     let mut addresses = usable(local, "networking.inbound");
-    addresses.extend(merge_duplicates(match upstream.mesh.uses_zone_egress() {
-        true => remote,
-        false => usable(remote, "networking.advertisedPort"),
-    }));
+    addresses.extend(merge_duplicates(
+        match leaves_through_egress(upstream, info) {
+            true => remote,
+            false => usable(remote, "networking.advertisedPort"),
+        },
+    ));
     addresses.sort_unstable();
     addresses
+}
+
+/// Returns whether traffic to other zones goes through the ZoneEgress. As in Kuma, traffic to a
+/// MeshService never does (targetref §5.4).
+fn leaves_through_egress(upstream: &UpstreamView, info: ServiceInfo<'_>) -> bool {
+    upstream.mesh.uses_zone_egress() && info.backend.is_none()
 }
 
 /// Returns the endpoints in the local zone.
@@ -85,6 +99,7 @@ fn local_endpoints(
     let ingress_count = upstream
         .mesh
         .mtls()
+        .filter(|_| info.backend.is_none())
         .map_or(0, |_| upstream.remote_ingress_count);
     let ready = info.service.map_or(&[][..], |service| &service.endpoints);
     let ready = ready.iter().filter(|endpoint| matches_tags(&endpoint.tags));
@@ -114,7 +129,7 @@ fn remote_endpoints(
     let remote_service = info.remote.filter(|_| upstream.mesh.mtls().is_some());
     let remotes = remote_service.map_or(&[][..], |service| &service.remotes);
     let remotes = remotes.iter().filter(|remote| matches_tags(&remote.tags));
-    if upstream.mesh.uses_zone_egress() {
+    if leaves_through_egress(upstream, info) {
         return remotes
             .flat_map(|remote| egress_endpoints(&upstream.egresses, &remote.tags))
             .collect();
@@ -248,6 +263,9 @@ fn no_endpoints_reason(upstream: &UpstreamView, info: ServiceInfo<'_>) -> NoEndp
         }
         (_, _, Some(_)) if no_egress => {
             "no ready endpoint in this zone, and no ZoneEgress to reach other zones"
+        }
+        (None, None, None) if upstream.mesh.services_mode() == Mode::Exclusive => {
+            "no Dataplane in this zone has this service, and service tags do not cross zones while meshServices.mode is Exclusive: deploy it, or refer to a MeshService or MeshMultiZoneService"
         }
         (None, None, None) if upstream.mesh.mtls().is_some() => {
             "no Dataplane in this zone has this service, and no ZoneIngress of another zone has a ready endpoint for it: deploy it, or run a ZoneIngress in the zone that has it"

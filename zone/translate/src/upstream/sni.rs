@@ -1,7 +1,8 @@
 //! Builds the server names (SNI) that mesh proxies use to address services (mesh-traffic §1.8).
 
-use torii_mesh::ExportedPort;
+use torii_mesh::CatalogPort;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
+use torii_resource::targetref::TargetKind;
 
 /// Key of the mesh in a server name. It differs from the `kuma.io/mesh` tag.
 const MESH_KEY: &str = "mesh";
@@ -37,39 +38,34 @@ pub fn sni(service: &str, tags: &Tags, mesh: &str) -> Result<String, String> {
     Ok(name)
 }
 
-/// Returns the server names that clients in newer Kuma zones use for a port of a MeshService or
-/// MeshMultiZoneService in this zone (names §8.1): the hashed name, and the name used since Kuma
-/// 2.14 if it is a valid DNS name.
-pub fn port_server_names(mesh: &str, zone: &str, port: &ExportedPort) -> Vec<String> {
-    let ExportedPort {
-        multi_zone,
-        name,
-        namespace,
-        port_name,
-        port,
-        ..
-    } = port;
-    let qualified_name = match namespace {
-        Some(namespace) if !multi_zone => format!("{name}.{namespace}"),
-        _ => name.clone(),
+/// Returns the server name for a port of a MeshService, MeshExternalService or MeshMultiZoneService
+/// (targetref §5.4).
+pub fn backend_sni(mesh: &str, backend: &CatalogPort) -> String {
+    let (name, port) = (&backend.identity.name, backend.port);
+    let (name, kind) = match (backend.kind, backend.identity.namespace()) {
+        (TargetKind::MeshService, Some(namespace)) => (format!("{name}.{namespace}"), "ms"),
+        (TargetKind::MeshService, None) => (name.clone(), "ms"),
+        (TargetKind::MeshExternalService, _) => (name.clone(), "mes"),
+        _ => (name.clone(), "mzms"),
     };
-    let kind = if *multi_zone { "mzms" } else { "ms" };
-    let hash = fnv1a(&format!("{qualified_name};{mesh};"));
-    let hashed = format!(
-        "a{hash:016x}.{}.{port}.{}.{kind}",
-        truncate_label(&qualified_name),
-        truncate_label(mesh)
-    );
-    let kind = if *multi_zone { "mzsvc" } else { "msvc" };
-    let mut parts = vec!["sni", kind, mesh];
-    if !multi_zone {
-        parts.push(zone);
-        parts.extend(namespace.as_deref());
+    let hash = fnv1a(&format!("{name};{mesh};"));
+    let (name, mesh) = (truncate_label(&name), truncate_label(mesh));
+    format!("a{hash:016x}.{name}.{port}.{mesh}.{kind}")
+}
+
+/// Returns the server names that the ingress of `zone` accepts for a port of a MeshService or
+/// MeshMultiZoneService (names §8.1): [`backend_sni`], and the name used since Kuma 2.14 if it is a
+/// valid DNS name.
+pub fn backend_server_names(mesh: &str, zone: &str, backend: &CatalogPort) -> Vec<String> {
+    let mut parts = vec!["sni", "mzsvc", mesh];
+    if backend.kind == TargetKind::MeshService {
+        parts = vec!["sni", "msvc", mesh, zone];
+        parts.extend(backend.identity.namespace());
     }
-    parts.extend([name.as_str(), port_name]);
+    parts.extend([backend.identity.name.as_str(), &backend.port_name]);
     let resource = parts.join(".");
     let is_valid = resource.len() <= 253 && parts.iter().all(|part| is_label(part));
-    [hashed]
+    [backend_sni(mesh, backend)]
         .into_iter()
         .chain(is_valid.then_some(resource))
         .collect()
@@ -101,7 +97,10 @@ fn fnv1a(text: &str) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use torii_mesh::Protocol;
+
     use super::*;
+    use crate::testing::resource;
 
     fn tags(pairs: &[(&str, &str)]) -> Tags {
         pairs
@@ -132,32 +131,46 @@ mod tests {
     }
 
     #[test]
-    fn port_server_names_match_kuma_spec() {
-        let port = |multi_zone, namespace: Option<&str>| ExportedPort {
-            multi_zone,
-            name: "backend".to_owned(),
-            namespace: namespace.map(str::to_owned),
-            port: 8080,
-            port_name: "http".to_owned(),
-            endpoints: Vec::new(),
+    fn backend_server_names_match_kuma_spec() {
+        let named = |kind, name: &str, number, namespace: Option<&str>| {
+            let labels = namespace.map(|namespace| format!("k8s.kuma.io/namespace: {namespace}"));
+            let labels = labels.unwrap_or_default();
+            let text = format!("{{type: {kind}, name: {name}, labels: {{{labels}}}, spec: {{}}}}");
+            CatalogPort::new(&resource(&text), kind, (number, "http"), Protocol::Tcp)
         };
+        let port = |kind, namespace| named(kind, "backend", 8080, namespace);
+        let external = named(
+            TargetKind::MeshExternalService,
+            "example",
+            9090,
+            Some("kuma-system"),
+        );
         assert_eq!(
-            port_server_names("demo", "east", &port(false, None)),
+            backend_sni("default", &external),
+            "afce62f771ed74b78.example.9090.default.mes"
+        );
+        assert_eq!(
+            backend_server_names("demo", "east", &port(TargetKind::MeshService, None)),
             [
                 "ae10a8071b8a8eeb8.backend.8080.demo.ms",
                 "sni.msvc.demo.east.backend.http"
             ]
         );
-        let multi_zone_names = port_server_names("demo", "east", &port(true, None));
+        let multi_zone_names = backend_server_names(
+            "demo",
+            "east",
+            &port(TargetKind::MeshMultiZoneService, None),
+        );
         assert!(
             multi_zone_names[0].ends_with(".demo.mzms"),
             "{multi_zone_names:?}"
         );
         assert_eq!(multi_zone_names[1], "sni.mzsvc.demo.backend.http");
-        let namespaced = port_server_names("demo", "east", &port(false, Some("shop")));
+        let namespaced =
+            backend_server_names("demo", "east", &port(TargetKind::MeshService, Some("shop")));
         assert_eq!(namespaced[1], "sni.msvc.demo.east.shop.backend.http");
         assert_eq!(
-            port_server_names("De_mo", "east", &port(false, None)).len(),
+            backend_server_names("De_mo", "east", &port(TargetKind::MeshService, None)).len(),
             1
         );
     }

@@ -31,6 +31,9 @@ impl MeshIndex {
         {
             return Some(self.put_target_ref_policy(kind, key, resource));
         }
+        if let Some(kind) = IndexedMeshService::kind(key.kind.as_str()) {
+            return Some(self.put_mesh_service((key, kind), resource, last_known_good));
+        }
         let name = key.name.as_str();
         let result = match key.kind.as_str() {
             kind if is_kind::<kinds::Dataplane>(kind) => {
@@ -79,10 +82,6 @@ impl MeshIndex {
                 self.put_settings(new.map(Arc::new), affected);
                 result
             }
-            _ if IndexedMeshService::is_multi_zone(key).is_some() => {
-                self.tables.mesh_services.put(key, resource);
-                Ok(())
-            }
             kind => self.apply_policy(kind, name, resource, affected)?,
         };
         Some(result.map_err(|error| error.to_string()))
@@ -103,6 +102,14 @@ impl MeshIndex {
         let claims = new.as_ref().map(|dataplane| dataplane.pod_claims.clone());
         let tables = &mut self.tables;
         let before = tables.dataplanes.put(&name, new);
+        let after = tables.dataplanes.get(&name);
+        if before.as_ref() != after {
+            for (version, present) in [(before.as_ref(), false), (after, true)] {
+                if let Some(version) = version {
+                    (tables.mesh_services).put_dataplane(&tables.mesh, version, present);
+                }
+            }
+        }
         let old_claims = before.as_ref().map_or(&[][..], |before| &before.pod_claims);
         self.addresses
             .replace(old_claims, &claims.unwrap_or_default());
@@ -127,6 +134,12 @@ impl MeshIndex {
         let previous = before.as_ref().and_then(|before| before.sidecar.as_ref());
         if previous != sidecar.as_ref() {
             self.target_refs.changed_sidecars.insert(name.clone());
+            if sidecar
+                .as_ref()
+                .is_some_and(|sidecar| sidecar.has_backend_refs)
+            {
+                self.backend_changes.sidecars.insert(name.clone());
+            }
             for (version, present) in [(previous, false), (sidecar.as_ref(), true)] {
                 if let Some(client) = version.filter(|version| version.is_client) {
                     let client = client.unpack(id.clone());
@@ -279,7 +292,13 @@ impl MeshIndex {
             // Proxies that are waiting for a workload certificate can now get one.
             self.ca_changed(affected);
         }
-        if self.tables.externals.uses_secret(name) {
+        if self.tables.externals.uses_secret(name)
+            || self
+                .tables
+                .mesh_services
+                .all_secrets()
+                .any(|secret| **secret == *name)
+        {
             self.invalidate_clients(affected);
         }
         let tables = &self.tables;
@@ -291,7 +310,9 @@ impl MeshIndex {
     }
 
     fn put_settings(&mut self, new: Option<Arc<MeshSettings>>, affected: &mut AffectedProxies) {
+        let mode = self.tables.settings().services_mode();
         let before = std::mem::replace(&mut self.tables.settings, new);
+        self.backend_changes.mode |= mode != self.tables.settings().services_mode();
         if before == self.tables.settings {
             return;
         }

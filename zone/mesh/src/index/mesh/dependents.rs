@@ -11,6 +11,10 @@ use crate::model::SidecarProxy;
 pub(super) struct ServiceDependents {
     /// Sidecars by the services in their outbounds or `reachableServices`.
     by_service: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
+    /// What the backend references of each sidecar that has any resolve to.
+    resolved: BTreeMap<Arc<str>, Vec<Arc<str>>>,
+    /// The reverse of `resolved`.
+    by_backend: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     /// Sidecars that may reach every service through a VIP.
     unrestricted: BTreeSet<Arc<str>>,
     /// All sidecars whose applications use VIPs.
@@ -33,6 +37,38 @@ impl ServiceDependents {
             present && proxy.reachable_services().is_none(),
         );
         set_membership(&mut self.vip_users, name, present && proxy.uses_vips());
+        self.remove_resolved(name);
+    }
+
+    /// Sets the services that a sidecar's backend references resolve to, after [`Self::put`] added
+    /// it. Returns whether they changed.
+    pub(super) fn put_resolved(
+        &mut self,
+        name: &Arc<str>,
+        services: Vec<Arc<str>>,
+        is_unrestricted: bool,
+    ) -> bool {
+        set_membership(&mut self.unrestricted, name, is_unrestricted);
+        if self.resolved.get(name) == Some(&services) {
+            return false;
+        }
+        self.remove_resolved(name);
+        for service in &services {
+            set_service_user(&mut self.by_backend, service, name, true);
+        }
+        self.resolved.insert(name.clone(), services);
+        true
+    }
+
+    fn remove_resolved(&mut self, name: &Arc<str>) {
+        for service in self.resolved.remove(name).into_iter().flatten() {
+            set_service_user(&mut self.by_backend, &service, name, false);
+        }
+    }
+
+    /// Returns the sidecars that have backend references.
+    pub(super) fn with_backend_refs(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.resolved.keys()
     }
 
     /// Returns the sidecars that may reach every service through a VIP.
@@ -43,7 +79,8 @@ impl ServiceDependents {
     /// Returns the sidecars that list `service` explicitly. May overlap with
     /// [`Self::unrestricted`].
     pub(super) fn explicit(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
-        self.by_service.get(service).into_iter().flatten()
+        let both = [self.by_service.get(service), self.by_backend.get(service)];
+        both.into_iter().flatten().flatten()
     }
 
     /// Returns the sidecars that may send to `service`, possibly with duplicates.

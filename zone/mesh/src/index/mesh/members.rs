@@ -131,7 +131,7 @@ pub(super) fn invalidate_groups(
 
 /// Records in the reverse index `users` whether `user`, a gateway group or a sidecar, uses
 /// `service`.
-pub(super) fn set_service_user(
+pub(in crate::index) fn set_service_user(
     users: &mut BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     service: &Arc<str>,
     user: &Arc<str>,

@@ -12,6 +12,7 @@ use torii_resource::tags::{self, ANY, SERVICE, Tags};
 use crate::index::AffectedProxies;
 use crate::index::hostnames::AllocatedHostnames;
 use crate::index::mesh::MeshIndex;
+use crate::index::reachability::Reachability;
 use crate::index::tables::{CrossMeshContext, ReferencedNames};
 use crate::model::{
     Endpoint, MeshSettings, PackedSidecar, ProxyId, RemoteService, Service, SidecarProxy,
@@ -35,8 +36,10 @@ impl MeshIndex {
         if proxy.outbounds().is_empty() && !proxy.uses_vips() {
             return None;
         }
+        let reachable = Reachability::of(proxy, &self.tables);
         let allocated = hostnames.filter(|_| proxy.uses_vips());
-        let hostnames = allocated.map_or_else(OrdMap::new, |allocated| allocated.reachable(proxy));
+        let hostnames =
+            allocated.map_or_else(OrdMap::new, |allocated| allocated.reachable(&reachable));
         let cross_mesh_targets = allocated
             .into_iter()
             .flat_map(AllocatedHostnames::cross_mesh);
@@ -45,8 +48,8 @@ impl MeshIndex {
         let destinations = proxy.outbound_services().chain(cross_mesh_targets);
         let cross_mesh = destinations.filter_map(|(service, mesh)| Some((service, mesh?)));
         let cross_mesh: BTreeSet<_> = cross_mesh.collect();
-        let addresses = self.addresses.reachable(proxy);
-        let upstreams = self.upstreams(proxy, (&hostnames, &addresses), context);
+        let addresses = self.addresses.reachable(&reachable);
+        let upstreams = self.upstreams((proxy, &reachable), (&hostnames, &addresses), context);
         Some(OutboundView {
             cross_mesh: cross_mesh_upstreams(&cross_mesh, &upstreams, context, cross_mesh_gateways),
             hostnames: hostnames.clone(),
@@ -63,7 +66,7 @@ impl MeshIndex {
     /// Returns the upstreams of all services in this mesh that the proxy may send to.
     fn upstreams(
         &self,
-        proxy: &SidecarProxy,
+        (proxy, reachable): (&SidecarProxy, &Reachability),
         (hostnames, addresses): (&VipOutbounds, &AddressOutbounds),
         context: &CrossMeshContext,
     ) -> UpstreamView {
@@ -71,7 +74,7 @@ impl MeshIndex {
         let local = (proxy.local_addresses(), proxy.is_ipv6());
         let uses_most_services =
             2 * proxy.outbounds().len() >= self.tables.services.snapshot().len();
-        if uses_most_services || proxy.reachable_services().is_none() {
+        if uses_most_services || reachable.is_unrestricted() {
             return self.tables.all_upstreams(&tag_sets, local, context);
         }
         let hostname_targets = hostnames
@@ -83,12 +86,11 @@ impl MeshIndex {
         let destinations =
             destinations.chain(addresses.values().map(|target| target.service.clone()));
         let services: BTreeSet<Arc<str>> = destinations.chain(self.routed_services()).collect();
-        let externals = &self.tables.externals;
         let referenced = ReferencedNames {
             services: services.iter(),
             secrets: services
                 .iter()
-                .flat_map(|service| externals.secrets(service).cloned())
+                .flat_map(|service| self.tables.external_secrets(service).cloned())
                 .collect(),
         };
         self.tables.upstreams(referenced, &tag_sets, local, context)
@@ -224,6 +226,7 @@ fn cross_mesh_upstreams(
                         last_protocols: OrdMap::new(),
                         externals: BTreeMap::new(),
                         remote_services: OrdMap::new(),
+                        backends: OrdMap::new(),
                         secrets: BTreeMap::new(),
                         ..base.clone()
                     },

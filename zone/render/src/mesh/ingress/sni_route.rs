@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use torii_ir::{self as ir, ResourceRef};
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{Endpoint, ExportedMesh, ExportedService, IngressView};
+use torii_mesh::{Endpoint, ExportedMesh, ExportedService, IngressView, ServiceBackend};
 use torii_resource::tags::{SERVICE, Tags, match_rank};
 use torii_resource::{CompactMap, kinds};
 use torii_translate::upstream::name;
 use torii_translate::upstream::resolve::{EndpointValidator, egress_endpoints};
-use torii_translate::upstream::sni::{port_server_names, sni};
+use torii_translate::upstream::sni::{backend_server_names, backend_sni, sni};
 
 /// A set of server names and the endpoints that they route to.
 #[derive(Debug)]
@@ -40,11 +40,11 @@ impl<'a> ServerNames<'a> {
 
     /// Registers the server name that clients use for a service's endpoints with `tags`. Returns
     /// the lowercase server name and the cluster name, or reports an error and returns `None` if
-    /// the name is invalid or in use.
+    /// the name is invalid or in use. `backend` is set if `service` is a generated name.
     pub(crate) fn register(
         &mut self,
         mesh: &str,
-        service: &str,
+        (service, backend): (&str, Option<&ServiceBackend>),
         tags: &Tags,
         report: &mut Diagnostics,
     ) -> Option<(String, String)> {
@@ -52,7 +52,10 @@ impl<'a> ServerNames<'a> {
         destination.insert(SERVICE.to_owned(), service.to_owned());
         let service_cluster = name::cluster(service, &destination, &Tags::new());
         let cluster = format!("{mesh}:{service_cluster}");
-        let name = sni(service, tags, mesh);
+        let name = backend.map_or_else(
+            || sni(service, tags, mesh),
+            |backend| Ok(backend_sni(mesh, &backend.port)),
+        );
         let name = name.map_err(|reason| format!("{cluster}: {reason}"));
         let name = name.and_then(|name| self.claim(&name, &cluster));
         match name {
@@ -108,7 +111,7 @@ pub(crate) fn sni_routes(
     for mesh in view.meshes.iter().filter(|mesh| mesh.mtls) {
         for service in &mesh.services {
             for subset in &service.subsets {
-                let registered = names.register(&mesh.name, &service.name, subset, report);
+                let registered = names.register(&mesh.name, (&service.name, None), subset, report);
                 let Some((server_name, cluster)) = registered else {
                     continue;
                 };
@@ -120,19 +123,15 @@ pub(crate) fn sni_routes(
                 });
             }
         }
-        for port in &mesh.ports {
-            let kind = if port.multi_zone { "mzms" } else { "ms" };
-            let name = match &port.namespace {
-                Some(namespace) => format!("{}.{namespace}", port.name),
-                None => port.name.clone(),
-            };
-            let cluster = format!("{}:{name}.{}.{kind}", mesh.name, port.port);
-            let server_names =
-                names.register_all(port_server_names(&mesh.name, &view.zone, port), &cluster);
+        for backend in &mesh.backends {
+            let cluster = format!("{}:{}", mesh.name, backend.port.service);
+            let server_names = backend_server_names(&mesh.name, &view.zone, &backend.port);
+            let server_names = names.register_all(server_names, &cluster);
             if server_names.is_empty() {
                 continue;
             }
-            let addresses = usable_addresses(view, mesh, port.endpoints.iter(), &cluster, report);
+            let endpoints = backend.local.iter().flat_map(|local| &local.endpoints);
+            let addresses = usable_addresses(view, mesh, endpoints, &cluster, report);
             routes.push(SniRoute {
                 server_names,
                 cluster,

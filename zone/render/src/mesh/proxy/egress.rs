@@ -52,14 +52,16 @@ pub fn render_egress(
             || identities.contains_key(mesh_name) && mesh.sidecar.ca.is_some();
         for service in &mesh.services {
             for requested_tags in &service.subsets {
-                let assigned =
-                    names.register(mesh_name, &service.name, requested_tags, &mut report);
+                let backend = client.upstreams.backends.get(&service.name);
+                let target = (&*service.name, backend.map(Arc::as_ref));
+                let assigned = names.register(mesh_name, target, requested_tags, &mut report);
                 let Some((server_name, cluster)) = assigned else {
                     continue;
                 };
                 let mut destination = requested_tags.clone();
                 destination.insert(SERVICE.to_owned(), service.name.as_ref().to_owned());
-                if client.upstreams.remote_services.contains_key(&service.name) {
+                if backend.is_none() && client.upstreams.remote_services.contains_key(&service.name)
+                {
                     let cluster_ref = (cluster.as_str(), &destination);
                     let addresses = resolve::addresses(
                         &client.upstreams,

@@ -140,7 +140,7 @@ fn mesh_upstream_verifies_spiffe_id() {
             source: source(),
             own_mesh: "m".into(),
             peer_mesh: "m".into(),
-            peer_id: peer.to_owned(),
+            peer_ids: vec![ir::SanMatch::Exact(peer.to_owned())],
             sni: "echo{mesh=m,version=1}".to_owned(),
         });
         assert_eq!(config_json(&socket.socket), expected(peer));
@@ -159,6 +159,7 @@ fn with_sni(sni: &str) -> ir::OriginateTls {
     ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: false,
+        versions: Default::default(),
         validation: None,
         client_certificate: None,
     }
@@ -203,6 +204,7 @@ fn external_upstream_with_ca_verifies_san() {
             validation: Some(ir::ServerValidation {
                 ca: Some(ir::SecretString::new(CA)),
                 subject_name: name.map(str::to_owned),
+                alt_names: Vec::new(),
             }),
             ..with_sni(sni)
         })

@@ -39,11 +39,13 @@ fn sni_is_server_name_or_dns_host() {
             ..Tls::default()
         };
         let expected = ir::OriginateTls {
+            versions: ExternalTlsVersions::default(),
             sni: sni.to_owned(),
             allow_renegotiation: renegotiation == Some(true),
             validation: Some(ir::ServerValidation {
                 ca: None,
                 subject_name: Some(server_name.unwrap_or(host).to_owned()),
+                alt_names: Vec::new(),
             }),
             client_certificate: None,
         };
@@ -81,6 +83,7 @@ fn ca_requires_server_name_or_host_unless_verification_is_skipped() {
         let expected = ir::ServerValidation {
             ca: Some(ir::SecretString::new(CA)),
             subject_name: subject_name.map(str::to_owned),
+            alt_names: Vec::new(),
         };
         assert_eq!((&*found.sni, found.validation), (sni, Some(expected)));
     }

@@ -20,8 +20,8 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 pub(super) struct RenderedOutbounds {
     pub(super) snapshot: XdsSnapshot,
     pub(super) cache: OutboundCache,
-    /// Errors of the Dataplane's outbounds that get no listener.
-    invalid: Vec<Diagnostic>,
+    /// Errors and notes of the Dataplane's outbounds that get no listener.
+    invalid: (Vec<Diagnostic>, Vec<Diagnostic>),
 }
 
 impl RenderedOutbounds {
@@ -33,13 +33,15 @@ impl RenderedOutbounds {
         Self {
             snapshot,
             cache,
-            invalid: report.finish().0,
+            invalid: report.finish(),
         }
     }
 
     /// Copies the diagnostics of all outbounds into `report`.
     pub(super) fn replay_diagnostics(&self, report: &mut Diagnostics) {
-        report.extend_errors(&self.invalid);
+        let (errors, notes) = &self.invalid;
+        report.extend_errors(errors);
+        report.extend_notes(notes);
         self.cache.replay_diagnostics(report);
     }
 }
@@ -318,7 +320,12 @@ fn only_endpoints_changed(
     };
     no_cross_mesh
         && services.iter().all(|name| {
-            protocol(after, name).is_some()
+            if let Some(backend) = after.backends.get(name) {
+                let previous = before.backends.get(name);
+                return previous.is_some_and(|previous| backend.has_same_cluster(previous));
+            }
+            !before.backends.contains_key(name)
+                && protocol(after, name).is_some()
                 && protocol(before, name) == protocol(after, name)
                 && before.last_protocols.get(name) == after.last_protocols.get(name)
                 && before.remote_services.get(name) == after.remote_services.get(name)
