@@ -45,6 +45,9 @@ pub(crate) fn patch_bootstrap(
     {
         // Other components would treat these as a reachable admin port.
         metadata.retain(|key, _| !key.starts_with("dataplane.admin."));
+        // The zone routes the scrapes of a MeshMetric to this socket.
+        let admin = sockets.admin.display().to_string();
+        metadata.insert("torii.adminSocket".to_owned(), admin.into());
     }
     for section in document.values_mut() {
         remove_credentials(section);
@@ -143,7 +146,7 @@ staticResources:
             "/w/zone.sock"
         );
         assert_eq!(zone["typedExtensionProtocolOptions"], json!({ "http": {} }));
-        assert_eq!(document["node"]["metadata"], json!({ "workdir": "/w" }));
+        assert_eq!(document["node"]["metadata"], json!({ "workdir": "/w", "torii.adminSocket": "/w/admin.sock" }));
     }
 
     #[test]

@@ -96,6 +96,10 @@ impl AgentFlags {
         request
             .dynamic_metadata
             .extend(host_check::excluded_ports_metadata());
+        if let Ok(address) = std::env::var("HOST_IP") {
+            // As in `kuma-dp`, the address of an OpenTelemetry collector on the Kubernetes node.
+            request.dynamic_metadata.insert("HOST_IP".to_owned(), address);
+        }
         if let Some(logs) = &access_logs {
             request = request.with_access_log_pipe(absolute_path(logs.path()));
         }

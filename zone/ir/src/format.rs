@@ -44,8 +44,8 @@ pub fn escape_literal(text: &str) -> String {
     text.replace('%', "%%")
 }
 
-/// Returns whether Envoy accepts the operator in a header value.
-fn is_valid(operator: &Operator<'_>) -> bool {
+/// Returns whether Envoy accepts the operator in a header value or an access log.
+pub fn is_valid(operator: &Operator<'_>) -> bool {
     if !WITH_ARGUMENT.contains(&operator.name) {
         return operator.check().is_ok();
     }

@@ -8,7 +8,7 @@ use imbl::OrdMap;
 use serde::Serialize;
 
 use crate::{
-    AccessLog, Action, Backend, Cluster, Collector, Endpoint, Endpoints, Listener, Patches,
+    AccessLog, Action, Backend, Chain, Cluster, Collector, MetricsListener, Endpoint, Endpoints, Listener, Patches,
     RateLimit, Route, RouteTable, Secret, SecretName, Source, Tracing, Traffic, Upstream,
     is_default,
 };
@@ -51,12 +51,20 @@ pub struct Gateway {
     /// The collector that receives traces.
     #[serde(skip_serializing_if = "is_default")]
     pub collector: Option<Collector>,
-    /// Changes to the rendered Envoy resources.
+    /// Changes to the rendered Envoy resources by each MeshProxyPatch, in order.
+    #[serde(skip_serializing_if = "is_default")]
+    pub proxy_patches: Vec<Patches>,
+    /// Changes to the rendered Envoy resources by a ProxyTemplate, which come last.
     #[serde(skip_serializing_if = "is_default")]
     pub patches: Option<Patches>,
 }
 
 impl Gateway {
+    /// Returns the patches of all policies, in the order in which they apply.
+    pub fn all_patches(&self) -> impl Iterator<Item = &Patches> {
+        self.proxy_patches.iter().chain(&self.patches)
+    }
+
     /// Returns the HTTP routes of all virtual hosts. A route occurs once for each of its hosts.
     pub fn routes(&self) -> impl Iterator<Item = &Route> {
         let hosts = self.route_tables.values().flat_map(|table| &table.hosts);
@@ -108,4 +116,25 @@ pub struct Proxy {
     /// Tracing of HTTP requests.
     #[serde(skip_serializing_if = "is_default")]
     pub tracing: Option<Tracing>,
+    /// Further access logs of filter chains, by the field of [`Chain::source`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub chain_logs: BTreeMap<String, Vec<AccessLog>>,
+    /// The collectors that only this proxy's settings refer to.
+    #[serde(skip_serializing_if = "is_default")]
+    pub collectors: Vec<Collector>,
+    /// The ports that serve metrics.
+    #[serde(skip_serializing_if = "is_default")]
+    pub metrics: Vec<MetricsListener>,
+}
+
+impl Proxy {
+    /// Returns all access logs of a filter chain.
+    pub fn logs(&self, chain: &Chain) -> Vec<AccessLog> {
+        let first = match chain.traffic {
+            Traffic::Http { .. } => &self.http_log,
+            Traffic::Tcp(_) => &self.tcp_log,
+        };
+        let others = self.chain_logs.get(&*chain.source.field).into_iter();
+        first.iter().chain(others.flatten()).cloned().collect()
+    }
 }

@@ -7,8 +7,17 @@ pub const ANY_HOST: &str = "*";
 /// with 500.
 pub const UNRESOLVED_CLUSTER: &str = "kuma.io/unresolved-backend";
 
-/// Name prefix of the clusters of tracing collectors.
+/// Name prefix of the clusters of a Mesh's tracing backends.
 pub const COLLECTOR_PREFIX: &str = "tracing:";
+
+/// Name prefix of the cluster of a MeshTrace's collector.
+pub const MESH_TRACE_PREFIX: &str = "meshtrace:";
+
+/// Name prefix of the clusters of access log collectors.
+pub const LOG_COLLECTOR_PREFIX: &str = "meshaccesslog:opentelemetry:";
+
+/// Name prefix of the listeners that serve metrics, and of their cluster.
+pub const METRICS_PREFIX: &str = "_kuma:metrics:";
 
 /// Returns the service of a cluster: the cluster name without its hash suffix.
 pub fn service_of_cluster(cluster: &str) -> &str {

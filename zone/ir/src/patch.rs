@@ -9,7 +9,7 @@ use torii_resource::tags::Tags;
 
 use crate::{SecretString, Source, is_default};
 
-/// The patches of one proxy.
+/// The patches of one policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Patches {
@@ -37,6 +37,9 @@ pub struct Patch {
     pub for_other_proxies: bool,
     /// What is changed, and how.
     pub target: PatchTarget,
+    /// Whether the value is a list of JSON Patch operations instead of a message.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_json_patch: bool,
     /// The message to add or merge. Unused by removals.
     #[serde(skip)]
     pub value: SecretString,

@@ -3,9 +3,11 @@
 
 pub(crate) mod access_log;
 pub(crate) mod circuit_breaker;
+pub(crate) mod collector;
 pub(crate) mod fault_injection;
 pub(crate) mod health_check;
 pub(crate) mod load_balancer;
+pub(crate) mod metrics;
 mod panic_threshold;
 pub(crate) mod permission;
 pub(crate) mod rate_limit;

@@ -1,4 +1,8 @@
-//! Splits a byte stream into `<address>;<text>` lines.
+//! Splits a byte stream into lines, which are `<address>;<text>` or JSON objects with an
+//! `address` and a `message`.
+
+use serde::Deserialize;
+use serde_json::Value;
 
 /// Maximum line length in bytes. Envoy does not write longer lines.
 const MAX_LINE_BYTES: usize = 64 * 1024;
@@ -15,7 +19,7 @@ pub(super) struct Line<'a> {
 /// Why a line is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DropReason {
-    /// The line does not start with an address and a semicolon.
+    /// The line has no valid address.
     NoAddress,
     /// The line exceeds the maximum length.
     TooLong,
@@ -49,14 +53,38 @@ impl LineSplitter {
             } else if !is_complete {
                 self.partial.extend_from_slice(chunk);
             } else if self.partial.is_empty() {
-                on_line(parse(chunk));
+                emit(chunk, &mut on_line);
             } else {
                 self.partial.extend_from_slice(chunk);
-                on_line(parse(&self.partial));
+                emit(&self.partial, &mut on_line);
                 self.partial.clear();
             }
         }
     }
+}
+
+/// The line of a MeshAccessLog (targetref §4.7).
+#[derive(Deserialize)]
+struct JsonLine {
+    address: String,
+    /// Text that ends with a newline, or the fields of a JSON entry.
+    #[serde(default)]
+    message: Value,
+}
+
+/// Parses a line of either form and passes it to `on_line`.
+fn emit(line: &[u8], on_line: &mut impl FnMut(Result<Line<'_>, DropReason>)) {
+    if !line.starts_with(b"{") {
+        return on_line(parse(line));
+    }
+    let Ok(JsonLine { address, message }) = serde_json::from_slice(line) else {
+        return on_line(Err(DropReason::NoAddress));
+    };
+    let text = match message {
+        Value::String(text) => text,
+        fields => format!("{fields}\n"),
+    };
+    on_line(checked(&address, text.as_bytes()));
 }
 
 /// Parses `<address>;<text>`.
@@ -67,11 +95,15 @@ fn parse(line: &[u8]) -> Result<Line<'_>, DropReason> {
         .ok_or(DropReason::NoAddress)?;
     let (address, text) = line.split_at(end);
     let address = str::from_utf8(address).map_err(|_| DropReason::NoAddress)?;
+    checked(address, &text[1..])
+}
+
+/// Returns the line if `address` is `host:port`.
+fn checked<'a>(address: &'a str, text: &'a [u8]) -> Result<Line<'a>, DropReason> {
     match address.rsplit_once(':') {
-        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(Line {
-            address,
-            text: &text[1..],
-        }),
+        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => {
+            Ok(Line { address, text })
+        }
         _ => Err(DropReason::NoAddress),
     }
 }
@@ -104,6 +136,20 @@ mod tests {
         assert_eq!(
             read(&[b"logs:5000;a;b\n[::1]:80;\n"]),
             [line("logs:5000", "a;b\n"), line("[::1]:80", "\n")]
+        );
+    }
+
+    #[test]
+    fn json_line_has_text_or_fields() {
+        let text = br#"{"address":"a:1","message":"x;y\n"}"#;
+        let fields = br#"{"address":"a:1","message":{"code":200}}"#;
+        assert_eq!(
+            read(&[text, b"\n", fields, b"\n{\n"]),
+            [
+                line("a:1", "x;y\n"),
+                line("a:1", "{\"code\":200}\n"),
+                Err(DropReason::NoAddress)
+            ]
         );
     }
 

@@ -1,14 +1,12 @@
-//! Edits a snapshot for a ProxyTemplate. Tracks the origin of each resource and recomputes the
+//! Edits a snapshot for a patch. Tracks the origin of each resource and recomputes the
 //! dependencies of changed resources.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::{Message, Name as _};
 
 use torii_ir::ResourceSelector;
-use torii_ir::name::COLLECTOR_PREFIX;
 use torii_proto::descriptor;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
@@ -21,7 +19,7 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::Secret;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 
 use crate::patch::effect::Effect;
-use crate::patch::{order, references};
+use crate::patch::{ResourceOrigins, order, references};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire;
 
@@ -30,11 +28,10 @@ pub(super) const ORIGIN_RAW: &str = "proxy-template-raw";
 /// Origin of resources that a modification adds.
 pub(super) const ORIGIN_MODIFICATIONS: &str = "proxy-template-modifications";
 
-/// A proxy's snapshot while a template is applied to it.
+/// A proxy's snapshot while patches are applied to it.
 pub(super) struct SnapshotEditor<'p> {
     snapshot: &'p mut XdsSnapshot,
-    /// Origins of the resources that the template added.
-    origins: BTreeMap<(TypeUrl, String), &'static str>,
+    origins: &'p mut ResourceOrigins,
 }
 
 /// Resources paired with their new bodies.
@@ -57,10 +54,10 @@ impl<'a> From<&'a ResourceSelector> for PatchMatch<'a> {
 }
 
 impl<'p> SnapshotEditor<'p> {
-    pub(super) fn new(snapshot: &'p mut XdsSnapshot) -> Self {
+    pub(super) fn new(snapshot: &'p mut XdsSnapshot, origins: &'p mut ResourceOrigins) -> Self {
         Self {
             snapshot,
-            origins: BTreeMap::new(),
+            origins,
         }
     }
 
@@ -74,20 +71,10 @@ impl<'p> SnapshotEditor<'p> {
             .of_type(type_url)
             .filter(|resource| matcher.name.is_empty() || resource.name == matcher.name)
             .filter(|resource| {
-                matcher.origin.is_empty() || self.origin(type_url, &resource.name) == matcher.origin
+                matcher.origin.is_empty() || self.origins.get(type_url, &resource.name) == matcher.origin
             })
             .cloned()
             .collect()
-    }
-
-    /// Returns the origin of a resource (policies §4.5). Secrets have a different origin, but no
-    /// modification matches on them.
-    fn origin(&self, type_url: TypeUrl, name: &str) -> &'static str {
-        let recorded = self.origins.get(&(type_url, name.to_owned()));
-        recorded.copied().unwrap_or_else(|| match type_url {
-            TypeUrl::Cluster if name.starts_with(COLLECTOR_PREFIX) => "tracing",
-            _ => "gateway",
-        })
     }
 
     /// Adds a resource, replacing any with the same name.
@@ -99,7 +86,7 @@ impl<'p> SnapshotEditor<'p> {
     ) -> Result<Effect, String> {
         let resource = build_resource(type_url, body)?;
         self.origins
-            .insert((type_url, resource.name.clone()), origin);
+            .insert(type_url, &resource.name, origin);
         let version = resource.version.clone();
         let before = self.snapshot.insert(type_url, resource);
         let unchanged = before.is_some_and(|before| before.version == version);

@@ -1,7 +1,6 @@
 //! Applies patches to network filters and HTTP filters.
 
 use torii_ir::{FilterOperation, ResourceSelector};
-use torii_proto::descriptor::Patch;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType as NetworkConfig;
 use torii_proto::envoy::config::listener::v3::{Filter, Listener};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
@@ -9,6 +8,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::google::protobuf::Any;
 use torii_resource::format::envoy;
 
+use crate::patch::change::{MessageChange, PatchText};
 use crate::patch::edit::{PatchMatch, SnapshotEditor, decode, filter_lists, for_each_manager};
 use crate::patch::effect::Effect;
 use crate::patch::order;
@@ -56,12 +56,12 @@ enum Operation<F> {
     AddAfter(F),
     Remove,
     /// Patches the filter's typed configuration. Other fields of a filter cannot be patched.
-    Patch(Box<Patch>),
+    Patch(MessageChange),
 }
 
 impl<F: AnyFilter> Operation<F> {
-    fn parse(operation: FilterOperation, value: &str) -> Result<Self, String> {
-        let filter = || decode(&envoy::parse_message(&F::full_name(), value)?);
+    fn parse(operation: FilterOperation, value: PatchText<'_>) -> Result<Self, String> {
+        let filter = || decode(&envoy::parse_message(&F::full_name(), value.text)?);
         Ok(match operation {
             FilterOperation::AddFirst => Self::AddFirst(filter()?),
             FilterOperation::AddLast => Self::AddLast(filter()?),
@@ -69,7 +69,8 @@ impl<F: AnyFilter> Operation<F> {
             FilterOperation::AddAfter => Self::AddAfter(filter()?),
             FilterOperation::Remove => Self::Remove,
             FilterOperation::Patch => {
-                Self::Patch(Box::new(envoy::parse_config_patch(&F::full_name(), value)?))
+                let merge = |text: &str| envoy::parse_config_patch(&F::full_name(), text);
+Self::Patch(MessageChange::parse(value, merge)?)
             }
         })
     }
@@ -122,21 +123,23 @@ impl<F: AnyFilter> Operation<F> {
     }
 }
 
-/// Patches a filter's configuration, which must have the same type as the patch.
-fn patch_config<F: AnyFilter>(filter: &mut F, patch: &Patch) -> Result<Effect, String> {
+/// Patches a filter's configuration, which must have the same type as a message that is merged.
+fn patch_config<F: AnyFilter>(filter: &mut F, patch: &MessageChange) -> Result<Effect, String> {
     let name = filter.name().to_owned();
     let Some(config) = filter.config() else {
         return Err(format!("filter '{name}' has no typedConfig to patch"));
     };
-    let patch_type = patch.type_name();
-    if config.type_url.rsplit_once('/').map(|(_, actual)| actual) != Some(patch_type.as_str()) {
+    let message = config.type_url.rsplit('/').next().unwrap_or_default();
+    if let MessageChange::Merge(patch) = patch
+        && patch.type_name() != message
+    {
         return Err(format!(
-            "typedConfig of filter '{name}' is {}, not type.googleapis.com/{patch_type}",
-            config.type_url
+            "typedConfig of filter '{name}' is {}, not type.googleapis.com/{}",
+            config.type_url,
+            patch.type_name()
         ));
     }
-    let body = patch.apply(&config.value);
-    let body = body.map_err(|error| error.to_string())?;
+    let body = patch.apply(message, &config.value)?;
     let effect = Effect::from_changed(body.is_some());
     if let Some(body) = body {
         config.value = body;
@@ -150,7 +153,7 @@ pub(super) fn network(
     listeners: &ResourceSelector,
     name: &str,
     operation: FilterOperation,
-    value: &str,
+    value: PatchText<'_>,
 ) -> Result<Effect, String> {
     let operation = Operation::<Filter>::parse(operation, value)?;
     change_listeners(edit, listeners, |listener| {
@@ -166,7 +169,7 @@ pub(super) fn http(
     listeners: &ResourceSelector,
     name: &str,
     operation: FilterOperation,
-    value: &str,
+    value: PatchText<'_>,
 ) -> Result<Effect, String> {
     let operation = Operation::<HttpFilter>::parse(operation, value)?;
     change_listeners(edit, listeners, |listener| {

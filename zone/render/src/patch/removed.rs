@@ -12,6 +12,8 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Patches, Source, Tra
 use torii_proto::descriptor;
 use torii_proto::envoy::config::core::v3::address::Address;
 use torii_proto::envoy::config::listener::v3::Listener;
+use torii_resource::Kind as _;
+use torii_resource::kinds::ProxyTemplate;
 
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
@@ -66,13 +68,15 @@ pub(crate) fn report_removed(
         return;
     };
     let template = &patches.source.resource;
+    let is_template = template.kind == ProxyTemplate::DESCRIPTOR.name;
+    let noun = if is_template { "template" } else { "policy" };
     let (field, cause) = if patches.omit_generated {
         let cause =
             "does not import 'gateway-proxy': add that import, or do not select the gateway";
         ("conf.imports", cause)
     } else {
         let cause = "removes it or a part that it needs: narrow the 'match' of the modification";
-        ("conf.modifications", cause)
+        (if is_template { "conf.modifications" } else { &*patches.source.field }, cause)
     };
     let mut error = |resource: &ir::ResourceRef, field: &str, reason: String| {
         let location = DiagnosticLocation {
@@ -83,7 +87,7 @@ pub(crate) fn report_removed(
     };
     let (resource, first_field) = (&first.resource, &first.field);
     let reason =
-        format!("{first_field} of {resource} is not served, because this template {cause}");
+        format!("{first_field} of {resource} is not served, because this {noun} {cause}");
     error(template, field, reason);
     for (source, what) in removed {
         let reason = format!("the {what} is not served, because {template} {cause}");

@@ -7,6 +7,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_resource::format::envoy;
 use torii_resource::tags::Tags;
 
+use crate::patch::change::{MessageChange, PatchText};
 use crate::patch::edit::{ORIGIN_MODIFICATIONS, ORIGIN_RAW, PatchMatch, SnapshotEditor, decode};
 use crate::patch::effect::Effect;
 use crate::resource::TypeUrl;
@@ -28,10 +29,10 @@ pub(super) fn change(
     type_url: TypeUrl,
     selector: &ResourceSelector,
     operation: ResourceOperation,
-    value: &str,
+    value: PatchText<'_>,
 ) -> Result<Effect, String> {
     if operation == ResourceOperation::Add {
-        let added = envoy::parse_message(message_name(type_url), value);
+        let added = envoy::parse_message(message_name(type_url), value.text);
         return added.and_then(|body| edit.add(type_url, body, ORIGIN_MODIFICATIONS));
     }
     let mut matched = Vec::new();
@@ -50,14 +51,14 @@ pub(super) fn change(
         return Ok(Effect::Changed);
     }
     // An invalid value is reported even if nothing matches.
-    let patch = envoy::parse_patch(message_name(type_url), value)?;
+    let message = message_name(type_url);
+    let patch = MessageChange::parse(value, |text| envoy::parse_patch(message, text))?;
     if matched.is_empty() {
         return Ok(Effect::NoMatch);
     }
     let mut bodies = Vec::with_capacity(matched.len());
     for resource in matched {
-        let body = patch.apply(&resource.body);
-        let body = body.map_err(|error| error.to_string())?;
+        let body = patch.apply(message, &resource.body)?;
         bodies.extend(body.map(|body| (resource, body)));
     }
     let effect = Effect::from_changed(!bodies.is_empty());

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 
 use torii_ir::{ResourceOperation, ResourceSelector};
-use torii_proto::descriptor::Patch;
 use torii_proto::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::RouteSpecifier;
 use torii_resource::format::envoy;
 
+use crate::patch::change::{MessageChange, PatchText};
 use crate::patch::edit::{
     PatchMatch, PatchedResources, SnapshotEditor, canonical, decode, for_each_manager,
 };
@@ -27,17 +27,17 @@ const MESSAGE: &str = "envoy.config.route.v3.VirtualHost";
 enum Operation {
     Add(Box<VirtualHost>),
     Remove,
-    Patch(Box<Patch>),
+    Patch(MessageChange),
 }
 
 impl Operation {
-    fn parse(operation: ResourceOperation, value: &str) -> Result<Self, String> {
+    fn parse(operation: ResourceOperation, value: PatchText<'_>) -> Result<Self, String> {
         Ok(match operation {
             ResourceOperation::Add => {
-                Self::Add(Box::new(decode(&envoy::parse_message(MESSAGE, value)?)?))
+                Self::Add(Box::new(decode(&envoy::parse_message(MESSAGE, value.text)?)?))
             }
             ResourceOperation::Remove => Self::Remove,
-            ResourceOperation::Patch => Self::Patch(Box::new(envoy::parse_patch(MESSAGE, value)?)),
+            ResourceOperation::Patch => Self::Patch(MessageChange::parse(value, |text| envoy::parse_patch(MESSAGE, text))?),
         })
     }
 
@@ -62,8 +62,7 @@ impl Operation {
             Self::Patch(patch) => {
                 let mut changed = false;
                 for host in hosts.iter_mut().filter(|host| is_match(host)) {
-                    let body = patch.apply(&host.encode_to_vec());
-                    if let Some(body) = body.map_err(|error| error.to_string())? {
+                    if let Some(body) = patch.apply(MESSAGE, &host.encode_to_vec())? {
                         *host = decode(&body)?;
                         retry::release_virtual_clusters(host);
                         changed = true;
@@ -108,7 +107,7 @@ pub(super) fn change(
     configs: &ResourceSelector,
     name: &str,
     operation: ResourceOperation,
-    value: &str,
+    value: PatchText<'_>,
 ) -> Result<Effect, String> {
     let operation = Operation::parse(operation, value)?;
     let (routes_effect, routes) = patch_route_configurations(edit, configs, name, &operation)?;

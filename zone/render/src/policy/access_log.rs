@@ -1,35 +1,183 @@
-//! Renders access logs (gateway-xds §8.2).
+//! Renders access logs (gateway-xds §8.2, targetref §4.7).
 
-use torii_ir as ir;
-use torii_proto::envoy::config::accesslog::v3::AccessLog;
+use std::sync::Arc;
+
+use torii_ir::{self as ir, LogCondition, LogSink, LogValue};
 use torii_proto::envoy::config::accesslog::v3::access_log::ConfigType;
+use torii_proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
+use torii_proto::envoy::config::accesslog::v3::{
+    AccessLog, AccessLogFilter, ExtensionFilter, extension_filter,
+};
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::substitution_format_string::Format;
-use torii_proto::envoy::config::core::v3::{DataSource, SubstitutionFormatString};
+use torii_proto::envoy::config::core::v3::{ApiVersion, DataSource, SubstitutionFormatString};
 use torii_proto::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use torii_proto::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
+use torii_proto::envoy::extensions::access_loggers::filters::cel::v3::ExpressionFilter;
+use torii_proto::envoy::extensions::access_loggers::grpc::v3::CommonGrpcAccessLogConfig;
+use torii_proto::envoy::extensions::access_loggers::open_telemetry::v3::OpenTelemetryAccessLogConfig;
+use torii_proto::envoy::google::protobuf::value::Kind;
+use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
+use torii_proto::envoy::opentelemetry::proto::common::v1::{
+    AnyValue, ArrayValue, KeyValue, KeyValueList, any_value,
+};
 
+use crate::policy::collector;
 use crate::wire;
 
-/// Builds a logger that writes newline-terminated entries to a file or pipe, which Envoy opens.
+/// The `log_name` attribute of OpenTelemetry log records, as in Kuma.
+const LOG_NAME: &str = "MeshAccessLog";
+
+/// Builds a logger.
 pub(crate) fn logger(log: &ir::AccessLog) -> AccessLog {
-    let text = format!("{}\n", log.format);
-    let format = SubstitutionFormatString {
-        format: Some(Format::TextFormatSource(DataSource {
-            specifier: Some(Specifier::InlineString(text)),
-            ..DataSource::default()
-        })),
-        ..SubstitutionFormatString::default()
-    };
-    let config = FileAccessLog {
-        path: log.path.clone(),
-        access_log_format: Some(AccessLogFormat::LogFormat(format)),
+    let (name, config) = match &log.sink {
+        LogSink::File {
+            path,
+            format,
+            omit_empty_values,
+        } => {
+            let format = SubstitutionFormatString {
+                format: Some(file_format(format)),
+                omit_empty_values: *omit_empty_values,
+                ..SubstitutionFormatString::default()
+            };
+            let config = FileAccessLog {
+                path: path.clone(),
+                access_log_format: Some(AccessLogFormat::LogFormat(format)),
+            };
+            ("envoy.access_loggers.file", wire::any(&config))
+        }
+        LogSink::OpenTelemetry {
+            cluster,
+            url,
+            body,
+            attributes,
+            resource,
+        } => {
+            let config = OpenTelemetryAccessLogConfig {
+                body: Some(otlp_value(body)),
+                attributes: Some(otlp_map(attributes)),
+                resource_attributes: Some(otlp_map(resource)),
+                ..otlp_exporter(cluster, url.as_deref())
+            };
+            ("envoy.access_loggers.open_telemetry", wire::any(&config))
+        }
     };
     AccessLog {
-        name: "envoy.access_loggers.file".to_owned(),
-        config_type: Some(ConfigType::TypedConfig(wire::any(&config))),
-        ..AccessLog::default()
+        name: name.to_owned(),
+        filter: filter(&log.conditions),
+        config_type: Some(ConfigType::TypedConfig(config)),
     }
+}
+
+/// Returns the clusters of the collectors that these logs go to.
+pub(crate) fn clusters(logs: &[ir::AccessLog]) -> impl Iterator<Item = Arc<str>> {
+    logs.iter().filter_map(ir::AccessLog::cluster).cloned()
+}
+
+fn file_format(format: &LogValue) -> Format {
+    match json_value(format).kind {
+        Some(Kind::StructValue(fields)) => Format::JsonFormat(fields),
+        _ => {
+            let text = match format {
+                LogValue::Text(text) => text.as_str(),
+                LogValue::List(_) | LogValue::Map(_) => "",
+            };
+            Format::TextFormatSource(DataSource {
+                specifier: Some(Specifier::InlineString(format!("{text}\n"))),
+                ..DataSource::default()
+            })
+        }
+    }
+}
+
+fn json_value(value: &LogValue) -> Value {
+    let kind = match value {
+        LogValue::Text(text) => Kind::StringValue(text.clone()),
+        LogValue::List(items) => Kind::ListValue(ListValue {
+            values: items.iter().map(json_value).collect(),
+        }),
+        LogValue::Map(entries) => {
+            let entries = entries.iter();
+            let fields = entries.map(|(key, value)| (key.clone(), json_value(value)));
+            Kind::StructValue(Struct {
+                fields: fields.collect(),
+            })
+        }
+    };
+    Value { kind: Some(kind) }
+}
+
+fn otlp_exporter(cluster: &str, url: Option<&str>) -> OpenTelemetryAccessLogConfig {
+    match url {
+        Some(url) => OpenTelemetryAccessLogConfig {
+            http_service: Some(collector::http_service(cluster, url)),
+            log_name: LOG_NAME.to_owned(),
+            ..OpenTelemetryAccessLogConfig::default()
+        },
+        #[expect(
+            deprecated,
+            reason = "the Envoy of older `kuma-dp` versions has only this field"
+        )]
+        None => OpenTelemetryAccessLogConfig {
+            common_config: Some(CommonGrpcAccessLogConfig {
+                log_name: LOG_NAME.to_owned(),
+                grpc_service: Some(collector::grpc_service(cluster)),
+                transport_api_version: ApiVersion::V3 as i32,
+                ..CommonGrpcAccessLogConfig::default()
+            }),
+            ..OpenTelemetryAccessLogConfig::default()
+        },
+    }
+}
+
+fn otlp_value(value: &LogValue) -> AnyValue {
+    let value = match value {
+        LogValue::Text(text) => any_value::Value::StringValue(text.clone()),
+        LogValue::List(items) => any_value::Value::ArrayValue(ArrayValue {
+            values: items.iter().map(otlp_value).collect(),
+        }),
+        LogValue::Map(entries) => any_value::Value::KvlistValue(otlp_map(entries)),
+    };
+    AnyValue { value: Some(value) }
+}
+
+fn otlp_map(entries: &[(String, LogValue)]) -> KeyValueList {
+    let values = entries.iter().map(|(key, value)| KeyValue {
+        key: key.clone(),
+        value: Some(otlp_value(value)),
+        ..KeyValue::default()
+    });
+    KeyValueList {
+        values: values.collect(),
+    }
+}
+
+/// Builds a CEL filter that requires all conditions, or `None` if there are none.
+fn filter(conditions: &[LogCondition]) -> Option<AccessLogFilter> {
+    const CLIENT: &str = "connection.uri_san_peer_certificate";
+    // A JSON string is also a CEL string.
+    let quote = |text: &str| serde_json::Value::from(text).to_string();
+    let terms = conditions.iter().map(|condition| match condition {
+        LogCondition::Client(id) => format!("{CLIENT} == {}", quote(id)),
+        LogCondition::ClientPrefix(prefix) => format!("{CLIENT}.startsWith({})", quote(prefix)),
+        LogCondition::ServerName(name) => {
+            format!("connection.requested_server_name == {}", quote(name))
+        }
+    });
+    let config = ExpressionFilter {
+        expression: terms.reduce(|all, term| format!("{all} && {term}"))?,
+        ..ExpressionFilter::default()
+    };
+    let filter = ExtensionFilter {
+        name: "envoy.access_loggers.extension_filters.cel".to_owned(),
+        config_type: Some(extension_filter::ConfigType::TypedConfig(wire::any(
+            &config,
+        ))),
+    };
+    Some(AccessLogFilter {
+        filter_specifier: Some(FilterSpecifier::ExtensionFilter(filter)),
+    })
 }
 
 #[cfg(test)]

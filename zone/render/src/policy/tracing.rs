@@ -1,70 +1,30 @@
-//! Renders the tracer of an HTTP connection manager and the cluster of its collector
-//! (gateway-xds §8.3).
-
-use std::net::IpAddr;
+//! Renders the tracer of an HTTP connection manager (gateway-xds §8.3, targetref §4.8).
 
 use torii_ir::{self as ir, TracingProvider};
-use torii_proto::envoy::config::cluster::v3::Cluster;
-use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType, DnsLookupFamily};
-use torii_proto::envoy::config::core::v3::TransportSocket;
-use torii_proto::envoy::config::core::v3::transport_socket::ConfigType as SocketConfig;
-use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
-use torii_proto::envoy::config::endpoint::v3::{
-    ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints,
-};
 use torii_proto::envoy::config::trace::v3::tracing::Http;
 use torii_proto::envoy::config::trace::v3::tracing::http::ConfigType;
 use torii_proto::envoy::config::trace::v3::zipkin_config::CollectorEndpointVersion;
-use torii_proto::envoy::config::trace::v3::{DatadogConfig, ZipkinConfig};
+use torii_proto::envoy::config::trace::v3::{DatadogConfig, OpenTelemetryConfig, ZipkinConfig};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::Tracing;
-use torii_proto::envoy::extensions::transport_sockets::tls::v3::{CommonTlsContext, UpstreamTlsContext};
-use torii_proto::envoy::google::protobuf::BoolValue;
+use torii_proto::envoy::google::protobuf::{Any, BoolValue};
+use torii_proto::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
 use torii_proto::envoy::r#type::v3::Percent;
 
-use crate::tls::context::external_client_parameters;
-use crate::{stats, wire};
-
-const CONNECT_TIMEOUT_MILLIS: u32 = 10_000;
+use crate::policy::collector;
+use crate::wire;
 
 /// Builds the tracing configuration of an HTTP connection manager.
 pub(crate) fn tracing(tracing: &ir::Tracing) -> Tracing {
-    let collector_cluster = tracing.cluster.to_string();
-    let (name, config) = match &tracing.provider {
-        TracingProvider::Zipkin {
-            authority,
-            path,
-            protobuf,
-            trace_id_128bit,
-            shared_span_context,
-        } => {
-            let version = if *protobuf {
-                CollectorEndpointVersion::HttpProto
-            } else {
-                CollectorEndpointVersion::HttpJson
-            };
-            let config = ZipkinConfig {
-                collector_cluster,
-                collector_endpoint: path.clone(),
-                collector_hostname: authority.clone(),
-                collector_endpoint_version: version as i32,
-                trace_id_128bit: *trace_id_128bit,
-                shared_span_context: shared_span_context.map(|value| BoolValue { value }),
-                ..ZipkinConfig::default()
-            };
-            ("envoy.tracers.zipkin", wire::any(&config))
-        }
-        TracingProvider::Datadog { service } => {
-            let config = DatadogConfig {
-                collector_cluster,
-                service_name: service.clone(),
-                ..DatadogConfig::default()
-            };
-            ("envoy.tracers.datadog", wire::any(&config))
-        }
-    };
+    let (name, config) = provider(&tracing.provider, &tracing.cluster);
+    let percent = |value: Option<f64>| value.map(|value| Percent { value });
     Tracing {
-        overall_sampling: tracing.sampling.map(|value| Percent { value }),
-        spawn_upstream_span: Some(BoolValue { value: true }),
+        overall_sampling: percent(tracing.sampling),
+        client_sampling: percent(tracing.client_sampling),
+        random_sampling: percent(tracing.random_sampling),
+        custom_tags: tracing.tags.iter().map(tag).collect(),
+        spawn_upstream_span: Some(BoolValue {
+            value: !tracing.single_span,
+        }),
         provider: Some(Http {
             name: name.to_owned(),
             config_type: Some(ConfigType::TypedConfig(config)),
@@ -73,69 +33,68 @@ pub(crate) fn tracing(tracing: &ir::Tracing) -> Tracing {
     }
 }
 
-/// Builds the cluster of a collector.
-pub(crate) fn cluster(collector: &ir::Collector) -> Cluster {
-    let is_ip = collector.host.parse::<IpAddr>().is_ok();
-    let discovery = if is_ip {
-        DiscoveryType::Static
-    } else {
-        DiscoveryType::StrictDns
-    };
-    let name = collector.cluster.to_string();
-    let mut cluster = Cluster {
-        cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery as i32)),
-        connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
-        alt_stat_name: stats::name(&name),
-        load_assignment: Some(load_assignment(&name, collector)),
-        transport_socket: collector.tls.then(|| tls_socket(collector, is_ip)),
-        name,
-        ..Cluster::default()
-    };
-    if !is_ip {
-        // Fall back to IPv6, because the collector has no IPv4 address in an IPv6-only Kubernetes
-        // cluster.
-        cluster.set_dns_lookup_family(DnsLookupFamily::V4Preferred);
+/// Returns the name and the configuration of the tracer.
+fn provider(provider: &TracingProvider, cluster: &str) -> (&'static str, Any) {
+    match provider {
+        TracingProvider::Zipkin {
+            authority,
+            path,
+            protobuf,
+            trace_id_128bit,
+            shared_span_context,
+            split_spans,
+        } => {
+            let version = if *protobuf {
+                CollectorEndpointVersion::HttpProto
+            } else {
+                CollectorEndpointVersion::HttpJson
+            };
+            #[expect(deprecated, reason = "Kuma sets `split_spans_for_request`")]
+            let config = ZipkinConfig {
+                collector_cluster: cluster.to_owned(),
+                collector_endpoint: path.clone(),
+                collector_hostname: authority.clone(),
+                collector_endpoint_version: version as i32,
+                trace_id_128bit: *trace_id_128bit,
+                shared_span_context: shared_span_context.map(|value| BoolValue { value }),
+                split_spans_for_request: *split_spans,
+                ..ZipkinConfig::default()
+            };
+            ("envoy.tracers.zipkin", wire::any(&config))
+        }
+        TracingProvider::Datadog { service } => {
+            let config = DatadogConfig {
+                collector_cluster: cluster.to_owned(),
+                service_name: service.clone(),
+                ..DatadogConfig::default()
+            };
+            ("envoy.tracers.datadog", wire::any(&config))
+        }
+        TracingProvider::OpenTelemetry { service, url } => {
+            let url = url.as_deref();
+            let config = OpenTelemetryConfig {
+                service_name: service.clone(),
+                grpc_service: url.is_none().then(|| collector::grpc_service(cluster)),
+                http_service: url.map(|url| collector::http_service(cluster, url)),
+                ..OpenTelemetryConfig::default()
+            };
+            ("envoy.tracers.opentelemetry", wire::any(&config))
+        }
     }
-    cluster
 }
 
-fn load_assignment(cluster: &str, collector: &ir::Collector) -> ClusterLoadAssignment {
-    let endpoint = Endpoint {
-        address: Some(wire::address(&collector.host, collector.port)),
-        ..Endpoint::default()
-    };
-    ClusterLoadAssignment {
-        cluster_name: cluster.to_owned(),
-        endpoints: vec![LocalityLbEndpoints {
-            lb_endpoints: vec![LbEndpoint {
-                host_identifier: Some(HostIdentifier::Endpoint(endpoint)),
-                ..LbEndpoint::default()
-            }],
-            ..LocalityLbEndpoints::default()
-        }],
-        ..ClusterLoadAssignment::default()
-    }
-}
-
-/// Builds the TLS transport socket for a collector. As in Kuma, the certificate is not verified
-/// because a backend cannot specify a CA.
-fn tls_socket(collector: &ir::Collector, is_ip: bool) -> TransportSocket {
-    let context = UpstreamTlsContext {
-        sni: if is_ip {
-            String::new()
-        } else {
-            collector.host.clone()
-        },
-        allow_renegotiation: true,
-        common_tls_context: Some(CommonTlsContext {
-            tls_params: Some(external_client_parameters()),
-            ..CommonTlsContext::default()
+fn tag(tag: &ir::SpanTag) -> CustomTag {
+    let value = tag.value.clone();
+    let value = match &tag.header {
+        Some(name) => custom_tag::Type::RequestHeader(custom_tag::Header {
+            name: name.clone(),
+            default_value: value,
         }),
-        ..UpstreamTlsContext::default()
+        None => custom_tag::Type::Literal(custom_tag::Literal { value }),
     };
-    TransportSocket {
-        name: "envoy.transport_sockets.tls".to_owned(),
-        config_type: Some(SocketConfig::TypedConfig(wire::any(&context))),
+    CustomTag {
+        tag: tag.name.clone(),
+        r#type: Some(value),
     }
 }
 

@@ -5,10 +5,11 @@ use prost_types::{Struct, Value};
 use serde_json::json;
 
 use torii_proto::descriptor;
+use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_translate::policy::tracing::translate;
 
-use super::{Cluster, Tracing};
+use super::Tracing;
 use crate::envoy_validate;
 
 fn backend(r#type: &str, conf: &[(&str, Kind)]) -> TracingBackend {
@@ -41,7 +42,7 @@ fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing, String> {
 }
 
 fn cluster(backend: &TracingBackend) -> Result<Cluster, String> {
-    translate(backend, "default", "").map(|(_, collector)| super::cluster(&collector))
+    translate(backend, "default", "").map(|(_, collector)| crate::policy::collector::cluster(&collector))
 }
 
 fn json<M: prost::Message + prost::Name>(message: &M) -> serde_json::Value {

@@ -1,0 +1,163 @@
+//! The two ways to change a message: merging another message into it, and JSON Patch (RFC 6902).
+
+use json_patch::PatchOperation;
+use json_patch::jsonptr::{Pointer, PointerBuf};
+use serde_json::{Map, Value};
+
+use torii_proto::descriptor;
+use torii_resource::format::envoy;
+
+/// The text of a patch.
+#[derive(Clone, Copy)]
+pub(super) struct PatchText<'a> {
+    pub(super) text: &'a str,
+    /// Whether the text is a list of JSON Patch operations instead of an Envoy message.
+    pub(super) is_json_patch: bool,
+}
+
+/// A parsed change to messages.
+pub(super) enum MessageChange {
+    Merge(Box<descriptor::Patch>),
+    Json(Vec<PatchOperation>),
+}
+
+impl MessageChange {
+    /// Parses the text. `merge` parses it if it is an Envoy message.
+    pub(super) fn parse(
+        value: PatchText<'_>,
+        merge: impl FnOnce(&str) -> Result<descriptor::Patch, String>,
+    ) -> Result<Self, String> {
+        if value.is_json_patch {
+            let operations = serde_json::from_str(value.text);
+            operations.map(Self::Json).map_err(|error| error.to_string())
+        } else {
+            merge(value.text).map(|patch| Self::Merge(Box::new(patch)))
+        }
+    }
+
+    /// Changes an encoded message with this full name. Returns `None` if nothing changes.
+    pub(super) fn apply(&self, message: &str, body: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        let operations = match self {
+            Self::Merge(patch) => return patch.apply(body).map_err(|error| error.to_string()),
+            Self::Json(operations) => operations,
+        };
+        let before = descriptor::to_json(message, body).map_err(|error| error.to_string())?;
+        let mut json = before.clone();
+        for (index, operation) in operations.iter().enumerate() {
+            apply_operation(&mut json, operation.clone())
+                .map_err(|reason| format!("operation {index} failed: {reason}"))?;
+        }
+        if json == before {
+            return Ok(None);
+        }
+        // The slower parser also accepts durations such as `5m`.
+        let body = descriptor::from_json(message, &json);
+        body.or_else(|_| envoy::parse_message(message, &json.to_string()))
+            .map(Some)
+    }
+}
+
+/// Applies an operation with Kuma's extensions to RFC 6902: a negative index counts from the end of
+/// a list, `add` creates missing parents, and `remove` ignores a missing path. Default values are
+/// missing in the JSON of a message, so patches depend on these.
+fn apply_operation(json: &mut Value, mut operation: PatchOperation) -> Result<(), String> {
+    match &mut operation {
+        PatchOperation::Add(add) => {
+            add.path = resolve_indexes(json, &add.path, true);
+            create_parents(json, &add.path);
+        }
+        PatchOperation::Remove(remove) => {
+            remove.path = resolve_indexes(json, &remove.path, false);
+            if json.pointer(remove.path.as_str()).is_none() {
+                return Ok(());
+            }
+        }
+        PatchOperation::Replace(replace) => {
+            replace.path = resolve_indexes(json, &replace.path, false);
+        }
+        PatchOperation::Move(json_patch::MoveOperation { from, path })
+        | PatchOperation::Copy(json_patch::CopyOperation { from, path }) => {
+            *from = resolve_indexes(json, from, false);
+            *path = resolve_indexes(json, path, true);
+        }
+        PatchOperation::Test(_) => {}
+    }
+    let result = json_patch::patch(json, std::slice::from_ref(&operation));
+    result.map_err(|error| format!("'{}': {}", error.path, error.kind))
+}
+
+/// Replaces negative list indexes. If the path is where a value `is_inserted`, a final `-1` appends.
+fn resolve_indexes(json: &Value, path: &Pointer, is_inserted: bool) -> PointerBuf {
+    let mut resolved = PointerBuf::new();
+    for (position, token) in path.tokens().enumerate() {
+        let inserts = is_inserted && position + 1 == path.count();
+        let from_end = token.encoded().strip_prefix('-');
+        let index = from_end.and_then(|digits| {
+            let items = json.pointer(resolved.as_str())?.as_array()?;
+            (items.len() + usize::from(inserts)).checked_sub(digits.parse().ok()?)
+        });
+        match index {
+            Some(index) => resolved.push_back(index),
+            None => resolved.push_back(token),
+        }
+    }
+    resolved
+}
+
+/// Creates the missing objects and lists that contain `path`.
+fn create_parents(json: &mut Value, path: &Pointer) {
+    let mut parent = json;
+    for (token, next) in path.tokens().zip(path.tokens().skip(1)) {
+        let empty = if next.to_index().is_ok() {
+            Value::Array(Vec::new())
+        } else {
+            Value::Object(Map::new())
+        };
+        parent = match (parent, token.encoded().parse::<usize>()) {
+            (Value::Object(fields), _) => fields.entry(token.decoded()).or_insert(empty),
+            (Value::Array(items), Ok(index)) if index <= items.len() => {
+                if index == items.len() {
+                    items.push(empty);
+                }
+                &mut items[index]
+            }
+            // The operation reports the invalid path.
+            _ => return,
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn patched(mut json: Value, operation: Value) -> Result<Value, String> {
+        apply_operation(&mut json, serde_json::from_value(operation).unwrap()).map(|()| json)
+    }
+
+    #[test]
+    fn add_creates_missing_objects_and_lists() {
+        let add = |path| patched(json!({}), json!({ "op": "add", "path": path, "value": 1 }));
+        assert_eq!(add("/a/b"), Ok(json!({ "a": { "b": 1 } })));
+        assert_eq!(add("/a/-"), Ok(json!({ "a": [1] })));
+        assert_eq!(add("/a/0/b"), Ok(json!({ "a": [{ "b": 1 }] })));
+        assert!(add("/a/5/b").is_err());
+    }
+
+    #[test]
+    fn negative_index_counts_from_end() {
+        let list = |op, path| patched(json!([1, 2]), json!({ "op": op, "path": path, "value": 3 }));
+        assert_eq!(list("add", "/-1"), Ok(json!([1, 2, 3])));
+        assert_eq!(list("replace", "/-1"), Ok(json!([1, 3])));
+        assert_eq!(list("remove", "/-2"), Ok(json!([2])));
+    }
+
+    #[test]
+    fn missing_path_is_ignored_only_by_remove() {
+        let missing = |op| patched(json!({}), json!({ "op": op, "path": "/a", "value": 1 }));
+        assert_eq!(missing("remove"), Ok(json!({})));
+        assert!(missing("replace").unwrap_err().contains("'/a'"));
+    }
+}
