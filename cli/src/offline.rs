@@ -22,6 +22,7 @@ use torii_render::{
 };
 use torii_resource::Document;
 use torii_translate::Translator;
+use torii_translate::policy::telemetry::{AgentTelemetry, ProxyHost};
 
 pub use error::{FieldViolation, OfflineError};
 
@@ -72,9 +73,14 @@ pub fn translate_to_ir(
     report.extend_errors(&translation.errors);
     report.extend_notes(&translation.notes);
     let log_pipe = access_log_path("", &id.name, &id.mesh);
+    let host = ProxyHost {
+        log_pipe: Some(&log_pipe),
+        system_ca: Some(DEFAULT_SYSTEM_CA),
+        ..ProxyHost::ASSUMED
+    };
     let proxy = translation
         .proxies
-        .translate(&view.proxy, &[], Some(&log_pipe), &mut report);
+        .translate(&view.proxy, &[], host, &mut report);
     let (errors, notes) = report.finish();
     Ok(GatewayIr {
         gateway: translation.gateway,
@@ -101,6 +107,7 @@ pub fn translate(
         let features = DataplaneFeatures {
             log_pipe: Some(access_log_path("", &id.name, &id.mesh).into()),
             system_ca: Some(DEFAULT_SYSTEM_CA.into()),
+            telemetry: AgentTelemetry::ASSUMED,
             ..DataplaneFeatures::default()
         };
         render_sidecar(&view, None, &features)

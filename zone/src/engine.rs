@@ -426,6 +426,7 @@ impl Engine {
                         log_pipe: input.features.log_pipe,
                         extra_addresses: input.features.extra_listen_addresses,
                         system_ca: input.features.system_ca,
+                        telemetry: input.features.telemetry,
                         proxy: view.proxy,
                     },
                     group_view: view.group,

@@ -1,6 +1,7 @@
 //! The resource kinds, one module each. The modules of JSON kinds also have the types of their specs.
 
 mod circuit_breaker;
+pub mod collector_address;
 mod config;
 mod dataplane;
 mod external_service;

@@ -208,6 +208,8 @@ pub mod label {
     pub const MESH: &str = "kuma.io/mesh";
     /// The original name, without hash or namespace suffix.
     pub const DISPLAY_NAME: &str = "kuma.io/display-name";
+    /// The workload that a Dataplane is an instance of.
+    pub const WORKLOAD: &str = "kuma.io/workload";
     /// `kubernetes` or `universal`.
     pub const ENV: &str = "kuma.io/env";
     /// `sidecar`, `gateway`, `zoneingress`, `zoneegress`.

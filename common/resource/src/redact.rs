@@ -78,19 +78,6 @@ fn find_descriptor(type_url: &str) -> Option<MessageDescriptor> {
     descriptor::envoy().get_message_by_name(name)
 }
 
-/// ProxyTemplate modification members, with the Envoy message that each one's `value` contains as
-/// text.
-const MODIFICATION_TYPES: [(&str, &str); 5] = [
-    ("cluster", "envoy.config.cluster.v3.Cluster"),
-    ("listener", "envoy.config.listener.v3.Listener"),
-    ("networkFilter", "envoy.config.listener.v3.Filter"),
-    (
-        "httpFilter",
-        "envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter",
-    ),
-    ("virtualHost", "envoy.config.route.v3.VirtualHost"),
-];
-
 #[derive(Default)]
 struct Redactor {
     /// Path of the current field.
@@ -134,7 +121,7 @@ impl Redactor {
                             redactor.redact_embedded(text, None);
                         }
                         ("value", Value::String(text)) => {
-                            match MODIFICATION_TYPES
+                            match envoy::MODIFICATION_TYPES
                                 .iter()
                                 .find(|(member, _)| *member == name)
                             {

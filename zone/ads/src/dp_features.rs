@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_render::{DataplaneFeatures, DnsMode};
+use torii_render::{AdminAddress, AgentTelemetry, CertificateFiles, DataplaneFeatures, DnsMode};
 
 use crate::access_log_pipe;
 
@@ -70,6 +70,24 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
             .map(|metadata| text_field(metadata, &["systemCaPath"]))
             .filter(|path| !path.is_empty())
             .map(Arc::from),
+        telemetry: metadata.map(parse_telemetry).unwrap_or_default(),
+    }
+}
+
+fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
+    let path = |key| {
+        let path = text_field(metadata, &[key]);
+        (!path.is_empty() && !path.contains(char::is_control)).then(|| Arc::from(path))
+    };
+    let port = text_field(metadata, &["dataplane.admin.port"]).parse().ok();
+    let port = port.filter(|port| *port > 0).map(AdminAddress::Port);
+    let files = path("metricsCertPath").zip(path("metricsKeyPath"));
+    AgentTelemetry {
+        admin: path("torii.adminSocket").map(AdminAddress::Socket).or(port),
+        host_ip: text_field(metadata, &["dynamicMetadata", "HOST_IP"])
+            .parse()
+            .ok(),
+        certificate: files.map(|(chain, key)| CertificateFiles { chain, key }),
     }
 }
 

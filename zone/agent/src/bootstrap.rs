@@ -155,6 +155,19 @@ impl ProxyRequest {
         self
     }
 
+    /// Adds the environment variables that `kuma-dp` also reads: the address of the Kubernetes node,
+    /// where an OpenTelemetry collector may run, and the certificate of the metrics port.
+    pub(crate) fn with_telemetry_variables(mut self) -> Self {
+        let variable = |name: &str| std::env::var(name).ok();
+        let node = variable("HOST_IP").map(|address| ("HOST_IP".to_owned(), address));
+        self.dynamic_metadata.extend(node);
+        self.metrics_resources = MetricsFiles {
+            cert_path: variable("KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH").unwrap_or_default(),
+            key_path: variable("KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH").unwrap_or_default(),
+        };
+        self
+    }
+
     /// Requests a DNS table. In Kuma's protocol, a nonzero DNS port signals this.
     pub(crate) fn with_dns(mut self) -> Self {
         self.dns_port = 15054;

@@ -146,7 +146,10 @@ staticResources:
             "/w/zone.sock"
         );
         assert_eq!(zone["typedExtensionProtocolOptions"], json!({ "http": {} }));
-        assert_eq!(document["node"]["metadata"], json!({ "workdir": "/w", "torii.adminSocket": "/w/admin.sock" }));
+        assert_eq!(
+            document["node"]["metadata"],
+            json!({ "workdir": "/w", "torii.adminSocket": "/w/admin.sock" })
+        );
     }
 
     #[test]

@@ -77,7 +77,8 @@ impl AgentFlags {
             ipv6_enabled: torii_transparent_proxy::has_ipv6(),
             ..ProxyRequest::new(&proxy.mesh, &proxy.name, &envoy_version)
         }
-        .with_process_identity();
+        .with_process_identity()
+        .with_telemetry_variables();
         if self.replace {
             // If two proxies both use `--replace`, the one that started later wins.
             let now = Timestamp::now().as_millisecond().to_string();
@@ -96,10 +97,6 @@ impl AgentFlags {
         request
             .dynamic_metadata
             .extend(host_check::excluded_ports_metadata());
-        if let Ok(address) = std::env::var("HOST_IP") {
-            // As in `kuma-dp`, the address of an OpenTelemetry collector on the Kubernetes node.
-            request.dynamic_metadata.insert("HOST_IP".to_owned(), address);
-        }
         if let Some(logs) = &access_logs {
             request = request.with_access_log_pipe(absolute_path(logs.path()));
         }

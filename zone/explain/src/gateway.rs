@@ -51,7 +51,7 @@ pub(crate) fn evaluate<'a>(
     explanation.outcome = evaluate_connection(gateway, request, &mut explanation, &mut reached);
     explanation
         .notes
-        .extend(gateway.patches.as_ref().and_then(patches_note));
+        .extend(gateway.all_patches().filter_map(patches_note));
     (explanation, reached)
 }
 

@@ -28,6 +28,7 @@ mod outbound;
 mod pattern;
 mod query;
 mod select;
+mod telemetry;
 #[cfg(test)]
 mod tests;
 mod truncate;

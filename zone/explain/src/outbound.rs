@@ -236,6 +236,9 @@ fn route_outcome(
     let path = normalized.as_deref().unwrap_or(&request.target);
     let mut rules = target.rules.iter().filter(|_| protocol.is_http());
     let matched = rules.find(|candidate| rule::matches(&candidate.rule, request, path));
+    let http = (protocol.is_http()).then(|| matched.map(std::slice::from_ref).unwrap_or_default());
+    let notes = crate::telemetry::outbound_notes(view, outbound.service, http, report);
+    explanation.notes.extend(notes);
     explanation.route = match matched.map(|matched| &matched.rule.source) {
         Some(source) => Some(format!("{}, {}", source.resource, source.field)),
         None => target.route.map(ToString::to_string),

@@ -9,6 +9,7 @@ use torii_translate::Translator;
 
 use crate::gateway::evaluate;
 use crate::observations::Observations;
+use crate::telemetry;
 
 /// Error returned when a selector does not identify exactly one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -84,6 +85,11 @@ pub fn explain_observed(
     let (mut explanation, reached) = evaluate(gateway, request);
     explanation.proxy = view.proxy.id.to_string();
     observed.apply((gateway, &reached), request, &mut explanation.outcome);
+    if let Some(chain) = reached.chain {
+        explanation
+            .notes
+            .extend(telemetry::gateway_notes(view, &translation, chain));
+    }
     // A proxy without a usable address has no listeners.
     let mut diagnostics = observed.diagnostics.iter();
     let dataplane = view.proxy.id.key();

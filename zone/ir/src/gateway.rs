@@ -8,9 +8,9 @@ use imbl::OrdMap;
 use serde::Serialize;
 
 use crate::{
-    AccessLog, Action, Backend, Chain, Cluster, Collector, MetricsListener, Endpoint, Endpoints, Listener, Patches,
-    RateLimit, Route, RouteTable, Secret, SecretName, Source, Tracing, Traffic, Upstream,
-    is_default,
+    AccessLog, Action, Backend, Chain, Cluster, Collector, Endpoint, Endpoints, Listener,
+    MetricsListener, Patches, RateLimit, Route, RouteTable, Secret, SecretName, Source, Tracing,
+    Traffic, Upstream, is_default,
 };
 
 /// The configuration that all proxies of a gateway group share.

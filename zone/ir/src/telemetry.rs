@@ -72,7 +72,7 @@ pub enum LogValue {
     Map(Vec<(String, Self)>),
 }
 
-/// A condition on the connection that an access log entry is about.
+/// A condition on the traffic that an access log entry is about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LogCondition {
@@ -82,6 +82,10 @@ pub enum LogCondition {
     ClientPrefix(String),
     /// The client sent this SNI.
     ServerName(String),
+    /// The request matches the outbound's rule with this index.
+    Rule(usize),
+    /// The request does not match the outbound's rule with this index.
+    NotRule(usize),
 }
 
 /// Tracing of the HTTP requests of a listener.

@@ -39,6 +39,7 @@ impl SidecarView {
             missing_secrets,
             vip_cidrs,
             outbound,
+            otlp_backends,
             zone: _,
             matched,
             policies,
@@ -46,6 +47,7 @@ impl SidecarView {
         let rest_unchanged = is_same(proxy, &before.proxy)
             && is_same(mesh, &before.mesh)
             && is_same(vip_cidrs, &before.vip_cidrs)
+            && *otlp_backends == before.otlp_backends
             && (ca, missing_secrets) == (&before.ca, &before.missing_secrets)
             && *matched == before.matched
             && policies.ptr_eq(&before.policies);

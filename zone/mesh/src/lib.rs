@@ -30,6 +30,7 @@ pub use model::{
     RemoteEndpoint, RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy,
     is_ready, parse_ip,
 };
+pub use model::{IndexedOtlpBackend, OtlpBackends};
 pub use protocol::Protocol;
 pub use view::{
     AddressOutbounds, CrossMeshGateways, EgressMesh, EgressService, EgressView,

@@ -19,9 +19,9 @@ use crate::catalog::ServiceCatalog;
 use crate::host_addresses::HostAddresses;
 use crate::model::{
     AddressTarget, Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService,
-    IndexedRoute, IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, PolicySet,
-    RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy, assert_applies_to,
-    service_and_mesh,
+    IndexedRoute, IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, OtlpBackends,
+    PolicySet, RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy,
+    assert_applies_to, service_and_mesh,
 };
 use crate::protocol::Protocol;
 
@@ -53,6 +53,8 @@ pub struct GatewayGroupView {
     pub(crate) policies: PolicySet,
     /// The targetRef policies that select any listener, except routes.
     pub matched: MatchedPolicies,
+    /// The MeshOpenTelemetryBackends of the mesh.
+    pub otlp_backends: OtlpBackends,
     /// All TrafficPermissions of the mesh, if it has mTLS.
     pub(crate) permissions: PolicySet,
     /// PEM certificates of the mesh's CA, or `None` if mTLS is disabled or the CA is missing.
@@ -193,6 +195,8 @@ pub struct SidecarView {
     pub vip_cidrs: Arc<ActiveVipCidrs>,
     /// The dependencies of its outbounds, or `None` if it has none.
     pub outbound: Option<OutboundView>,
+    /// The MeshOpenTelemetryBackends of the mesh.
+    pub otlp_backends: OtlpBackends,
     /// The zone of the proxy, or empty if there are no zones.
     pub zone: Arc<str>,
     /// The targetRef policies that select any part of the proxy. For a zone egress, all of the mesh.
@@ -298,7 +302,8 @@ pub struct OutboundView {
     pub addresses: AddressOutbounds,
     /// The referenced cross-mesh gateways, by mesh. May include the proxy's own mesh.
     pub cross_mesh: BTreeMap<Arc<str>, CrossMeshGateways>,
-    /// The targetRef policies that select the proxy and have `to` items or are invalid.
+    /// The targetRef policies that select the proxy and have `to` items or are invalid, and its
+    /// MeshTraces and MeshProxyPatches.
     pub matched: MatchedPolicies,
     /// All policies of the mesh.
     pub(crate) policies: PolicySet,

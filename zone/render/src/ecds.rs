@@ -22,6 +22,7 @@ use crate::host_rewrite::HostRewriter;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use listener::EcdsListener;
+pub(crate) use listener::{rewrite_filters, with_body};
 pub(crate) use rate_limit::{
     RateLimitFilters, filter_names as rate_limit_filter_names, is_rate_limit_filter,
 };

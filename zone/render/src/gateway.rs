@@ -21,7 +21,7 @@ use imbl::ordmap::DiffItem;
 use torii_ir as ir;
 
 use crate::dp_features::DEFAULT_SYSTEM_CA;
-use crate::policy::tracing;
+use crate::policy::{collector, metrics};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::secret;
 use crate::{cluster, endpoint};
@@ -73,9 +73,8 @@ impl GatewayRenderer {
             if let Some(collector) = &last.collector {
                 snapshot.remove(TypeUrl::Cluster, &collector.cluster);
             }
-            if let Some(collector) = &gateway.collector {
-                let resource = XdsResource::new(&*collector.cluster, &tracing::cluster(collector));
-                snapshot.insert(TypeUrl::Cluster, resource);
+            if let Some(node) = &gateway.collector {
+                snapshot.insert(TypeUrl::Cluster, collector::render(node));
             }
         }
         for name in last
@@ -95,14 +94,18 @@ impl GatewayRenderer {
     }
 }
 
-/// Renders the resources of one proxy that depend on its addresses: the listeners, and the runtime
-/// layer with their connection limits.
+/// Renders the resources of one proxy that depend on its addresses: the listeners, the runtime
+/// layer with their connection limits, and the clusters of its telemetry.
 pub fn render_listeners(gateway: &ir::Gateway, proxy: &ir::Proxy) -> XdsSnapshot {
     let mut snapshot = XdsSnapshot::new();
     let listeners = gateway.listeners.iter();
     for resource in listeners.filter_map(|node| listener::render(gateway, proxy, node)) {
         snapshot.insert(TypeUrl::Listener, resource);
     }
+    for node in &proxy.collectors {
+        snapshot.insert(TypeUrl::Cluster, collector::render(node));
+    }
+    metrics::add(&proxy.metrics, true, &mut snapshot);
     snapshot.insert(TypeUrl::Runtime, runtime::render(&gateway.listeners));
     snapshot
 }

@@ -26,7 +26,12 @@ pub(crate) use origin::ResourceOrigins;
 pub(crate) use removed::report_removed;
 
 /// Applies the patches to `snapshot`, and reports those that fail or have no effect.
-pub(crate) fn apply(snapshot: &mut XdsSnapshot, patches: &Patches, origins: &mut ResourceOrigins, report: &mut Diagnostics) {
+pub(crate) fn apply(
+    snapshot: &mut XdsSnapshot,
+    patches: &Patches,
+    origins: &mut ResourceOrigins,
+    report: &mut Diagnostics,
+) {
     if patches.omit_generated {
         // Keep the runtime layer, because Envoy waits for it at startup (gateway-xds §0.4).
         let generated = std::mem::take(snapshot);

@@ -20,6 +20,7 @@ mod route_table;
 mod route_warnings;
 mod secrets;
 mod tcp;
+mod telemetry;
 mod virtual_host;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +34,7 @@ use torii_resource::{ResourceKey, kinds};
 
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::{ineffective, listener, policies};
-use crate::policy::{access_log, proxy_template, tracing};
+use crate::policy::{access_log, mesh_proxy_patch, proxy_template, tracing};
 use crate::targetref::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
@@ -44,6 +45,7 @@ use port::PortContext;
 use route_table::CachedRouteTable;
 use route_warnings::RouteWarnings;
 use tcp::CachedTcpRoute;
+use telemetry::GatewayTelemetry;
 
 pub use proxy::ProxyTranslator;
 
@@ -135,6 +137,7 @@ impl Translator {
         let proxies = ProxyTranslator {
             mesh: mesh.name.clone(),
             service: service.clone(),
+            telemetry: GatewayTelemetry::new(view, &listeners),
             listeners: listeners.into(),
             log: log.cloned(),
             trace: trace.cloned(),
@@ -158,6 +161,7 @@ impl Translator {
             needs_identity: own_ca || all_cas,
             rate_limits: policies::rate_limits(view),
             collector: trace.and_then(|backend| collector(backend, &mesh.name, &mut report)),
+            proxy_patches: mesh_proxy_patch::translate(&view.matched, &mut report),
             patches: policies::template(view)
                 .map(|template| proxy_template::translate(template, &mut report)),
             service,

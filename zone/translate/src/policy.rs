@@ -10,9 +10,14 @@ pub mod circuit_breaker;
 pub mod fault_injection;
 pub mod health_check;
 pub mod load_balancer;
+pub mod mesh_access_log;
+pub mod mesh_metric;
+pub mod mesh_proxy_patch;
+pub mod mesh_trace;
 pub mod proxy_template;
 pub mod rate_limit;
 pub mod retry;
+pub mod telemetry;
 pub mod timeout;
 pub mod tracing;
 

@@ -21,6 +21,17 @@ const RESOURCE_TYPES: [&str; 6] = [
     "envoy.extensions.transport_sockets.tls.v3.Secret",
     "envoy.service.runtime.v3.Runtime",
 ];
+/// The members of a modification, with the Envoy message that each one's `value` contains as text.
+pub(crate) const MODIFICATION_TYPES: [(&str, &str); 5] = [
+    ("cluster", "envoy.config.cluster.v3.Cluster"),
+    ("listener", "envoy.config.listener.v3.Listener"),
+    ("networkFilter", "envoy.config.listener.v3.Filter"),
+    (
+        "httpFilter",
+        "envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter",
+    ),
+    ("virtualHost", "envoy.config.route.v3.VirtualHost"),
+];
 const TYPE_KEY: &str = "@type";
 
 /// Parses `text` as the message with the given full name and encodes it deterministically.

@@ -1,20 +1,338 @@
-//! MeshMetric.
+//! MeshMetric: how the statistics of proxies are collected (targetref §4.9).
 
-use crate::json_kind::JsonKind;
-use crate::kind::{Descriptor, SyncFlags};
-use crate::targetref::TargetRefKind;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::collector_address::{CollectorEndpoint, OtlpTarget};
+use crate::json_kind::{GoDuration, JsonKind};
+use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::targetref::{TargetRef, TargetRefKind, validate};
+use crate::violation::Violations;
+
+const INVALID_PORT: &str = "port must be a valid (1-65535)";
 
 /// The MeshMetric kind.
 #[derive(Debug)]
 pub struct MeshMetric;
 
-impl JsonKind for MeshMetric {
-    type Spec = crate::targetref::validate::UntypedSpec;
+/// The metrics of proxies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MetricSpec {
+    /// The proxies that have metrics. Defaults to all.
+    pub target_ref: Option<TargetRef>,
+    /// The configuration.
+    pub default: MetricConf,
+}
 
-    const DESCRIPTOR: Descriptor =
-        Descriptor::json("MeshMetric", "meshmetrics", &["mm"], SyncFlags::BOTH);
+/// The metrics of a proxy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct MetricConf {
+    /// Which of Envoy's statistics are included.
+    pub sidecar: MetricSelection,
+    /// Applications whose metrics a proxy in a Kuma zone includes.
+    pub applications: Vec<MetricApplication>,
+    /// Where the metrics go.
+    pub backends: Vec<MetricBackend>,
+}
+
+/// Which of Envoy's statistics are included.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MetricSelection {
+    /// Filters by name, in Kuma zones.
+    pub profiles: MetricProfiles,
+    /// Whether statistics that never changed are included.
+    pub include_unused: bool,
+}
+
+/// Filters by metric name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MetricProfiles {
+    /// Predefined sets of metrics.
+    pub append_profiles: Vec<MetricProfile>,
+    /// Metrics to leave out.
+    pub exclude: Vec<MetricSelector>,
+    /// Metrics to add, even if they are excluded.
+    pub include: Vec<MetricSelector>,
+}
+
+/// A predefined set of metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub struct MetricProfile {
+    /// The name of the set.
+    pub name: MetricProfileName,
+}
+
+/// The predefined sets of metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub enum MetricProfileName {
+    /// All metrics.
+    All,
+    /// The metrics of Kuma's dashboards.
+    Basic,
+    /// No metrics.
+    None,
+}
+
+/// Selects metrics by name.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub struct MetricSelector {
+    /// How a name is compared.
+    #[serde(rename = "type")]
+    pub selector_type: MetricSelectorType,
+    /// What it is compared with.
+    #[serde(rename = "match")]
+    pub pattern: String,
+}
+
+/// How a metric name is compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub enum MetricSelectorType {
+    /// It starts with the text.
+    Prefix,
+    /// It matches the regular expression.
+    Regex,
+    /// It equals the text.
+    Exact,
+    /// It contains the text.
+    Contains,
+}
+
+/// An application that serves metrics.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub struct MetricApplication {
+    /// The name of the application.
+    pub name: Option<String>,
+    /// Its address. Defaults to that of the proxy.
+    pub address: Option<String>,
+    /// Its port.
+    pub port: u32,
+    /// The path of its metrics.
+    #[serde(default = "default_path")]
+    pub path: String,
+}
+
+/// A destination of metrics.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MetricBackend {
+    /// Which of the other fields applies.
+    #[serde(rename = "type")]
+    pub backend_type: MetricBackendType,
+    /// A port for Prometheus to scrape.
+    pub prometheus: Option<MetricPrometheus>,
+    /// A collector that proxies in Kuma zones push to.
+    pub open_telemetry: Option<MetricOtlp>,
+}
+
+/// The types of destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub enum MetricBackendType {
+    /// Prometheus.
+    Prometheus,
+    /// An OpenTelemetry collector.
+    OpenTelemetry,
+}
+
+/// A port for Prometheus to scrape.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MetricPrometheus {
+    /// Distinguishes several Prometheus servers.
+    pub client_id: Option<String>,
+    /// The port on the proxy's address.
+    #[serde(default = "default_port")]
+    pub port: u32,
+    /// The path of the metrics.
+    #[serde(default = "default_path")]
+    pub path: String,
+    /// The use of TLS. Defaults to none.
+    pub tls: Option<MetricTls>,
+}
+
+const fn default_port() -> u32 {
+    5670
+}
+
+fn default_path() -> String {
+    "/metrics".to_owned()
+}
+
+/// The use of TLS on a metrics port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub struct MetricTls {
+    /// Where the certificate comes from.
+    #[serde(default)]
+    pub mode: MetricTlsMode,
+}
+
+/// Where the certificate of a metrics port comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum MetricTlsMode {
+    /// The port serves plaintext.
+    #[default]
+    Disabled,
+    /// From the files in `KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH` and
+    /// `KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH`.
+    #[serde(rename = "ProvidedTLS")]
+    ProvidedTls,
+    /// From the mesh's CA.
+    #[serde(rename = "ActiveMTLSBackend")]
+    ActiveMtlsBackend,
+}
+
+/// An OpenTelemetry collector.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MetricOtlp {
+    /// The address.
+    #[serde(flatten)]
+    pub target: OtlpTarget,
+    /// The time between pushes. Defaults to 1m.
+    pub refresh_interval: Option<GoDuration>,
+}
+
+impl MetricPrometheus {
+    /// Why a path cannot be served.
+    pub const INVALID_PATH: &str =
+        "must start with / and contain only printable ASCII without spaces, ? and #";
+
+    /// Returns whether Envoy can serve the path.
+    pub fn has_valid_path(&self) -> bool {
+        let is_allowed = |c: char| c.is_ascii_graphic() && !"?#".contains(c);
+        self.path.starts_with('/') && self.path.chars().all(is_allowed)
+    }
+}
+
+impl MetricConf {
+    /// Returns the fields that have no effect in Torii zones, each with what happens instead.
+    pub fn unsupported(&self) -> Vec<(&'static str, &'static str)> {
+        let profiles = &self.sidecar.profiles;
+        let mut names = profiles.append_profiles.iter().map(|profile| profile.name);
+        let has_all = names.len() == 0 || names.any(|name| name == MetricProfileName::All);
+        let mut types = self.backends.iter().map(|backend| backend.backend_type);
+        let all = [
+            (
+                !has_all || !profiles.exclude.is_empty(),
+                "sidecar.profiles",
+                "has no effect in Torii zones, whose proxies serve all statistics: filter them with metric_relabel_configs in Prometheus",
+            ),
+            (
+                !self.applications.is_empty(),
+                "applications",
+                "has no effect in Torii zones, whose proxies serve only their own statistics: scrape the application directly",
+            ),
+            (
+                types.any(|found| found == MetricBackendType::OpenTelemetry),
+                "backends",
+                "an OpenTelemetry backend has no effect in Torii zones: add a Prometheus backend, and scrape it with the collector's Prometheus receiver",
+            ),
+        ];
+        let used = all.into_iter().filter(|(is_used, ..)| *is_used);
+        used.map(|(_, field, reason)| (field, reason)).collect()
+    }
 }
 
 impl TargetRefKind for MeshMetric {
-    type Conf = serde_json::Value;
+    type Conf = MetricConf;
+}
+
+impl JsonKind for MeshMetric {
+    type Spec = MetricSpec;
+
+    const DESCRIPTOR: Descriptor =
+        Descriptor::json("MeshMetric", "meshmetrics", &["mm"], SyncFlags::BOTH);
+
+    /// The paths of applications and backends have an extra segment, as in Kuma.
+    fn validate(spec: &MetricSpec, _: &AdmissionContext<'_>) -> Violations {
+        let mut violations = Violations::new();
+        validate::proxy_target(spec.target_ref.as_ref(), true, &mut violations);
+        let conf = &spec.default;
+        let profiles = &conf.sidecar.profiles;
+        for (list, selectors) in [
+            ("exclude", &profiles.exclude),
+            ("include", &profiles.include),
+        ] {
+            for (index, selector) in selectors.iter().enumerate() {
+                let is_regex = selector.selector_type == MetricSelectorType::Regex;
+                if is_regex && regex_syntax::parse(&selector.pattern).is_err() {
+                    let path = format!("spec.default.sidecar.profiles.{list}[{index}].match");
+                    violations.add(path, "invalid regex");
+                }
+            }
+        }
+        for (index, application) in conf.applications.iter().enumerate() {
+            if !(1..=65_535).contains(&application.port) {
+                let path = format!("spec.default.applications.application[{index}]");
+                violations.add(path, INVALID_PORT);
+            }
+        }
+        for (index, backend) in conf.backends.iter().enumerate() {
+            let path = format!("spec.default.backends.backend[{index}]");
+            validate_backend(&path, backend, &mut violations);
+        }
+        violations
+    }
+
+    fn validate_strict(spec: &MetricSpec, _: &AdmissionContext<'_>) -> Violations {
+        let mut violations = Violations::new();
+        for (index, backend) in spec.default.backends.iter().enumerate() {
+            if backend
+                .prometheus
+                .as_ref()
+                .is_some_and(|backend| !backend.has_valid_path())
+            {
+                let path = format!("spec.default.backends[{index}].prometheus.path");
+                violations.add(path, MetricPrometheus::INVALID_PATH);
+            }
+        }
+        violations
+    }
+
+    fn warnings(spec: &MetricSpec) -> Violations {
+        let mut warnings = Violations::new();
+        for (index, backend) in spec.default.backends.iter().enumerate() {
+            if let Some(backend) = &backend.open_telemetry {
+                let path = format!("spec.default.backends[{index}].openTelemetry");
+                backend.target.warn(&path, &mut warnings);
+            }
+        }
+        for (field, reason) in spec.default.unsupported() {
+            warnings.add(format!("spec.default.{field}"), reason);
+        }
+        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
+        warnings
+    }
+}
+
+fn validate_backend(path: &str, backend: &MetricBackend, violations: &mut Violations) {
+    match (
+        backend.backend_type,
+        &backend.prometheus,
+        &backend.open_telemetry,
+    ) {
+        (MetricBackendType::Prometheus, None, _) => {
+            violations.add(format!("{path}.prometheus"), "must be defined");
+        }
+        (MetricBackendType::Prometheus, Some(prometheus), _) => {
+            if !(1..=65_535).contains(&prometheus.port) {
+                violations.add(format!("{path}.port"), INVALID_PORT);
+            }
+        }
+        (MetricBackendType::OpenTelemetry, _, None) => {
+            violations.add(format!("{path}.openTelemetry"), "must be defined");
+        }
+        (MetricBackendType::OpenTelemetry, _, Some(MetricOtlp { target, .. })) => {
+            let path = format!("{path}.openTelemetry");
+            target.validate(&path, violations);
+            // Unlike in the other policies, the port has no default.
+            let has_port = CollectorEndpoint::parse(&target.endpoint, None).is_some();
+            if target.parse_endpoint().is_some() && !has_port {
+                violations.add(format!("{path}.endpoint"), OtlpTarget::INVALID_ENDPOINT);
+            }
+        }
+    }
 }

@@ -117,6 +117,29 @@ pub(crate) fn target(
     }
 }
 
+/// Validates the top-level reference of a policy that has one configuration for the whole proxy.
+pub(crate) fn proxy_target(
+    top: Option<&TargetRef>,
+    listener_tags: bool,
+    violations: &mut Violations,
+) {
+    use TargetKind::{Dataplane, Mesh, MeshGateway, MeshService, MeshServiceSubset, MeshSubset};
+    let rules = TargetRules {
+        listener_tags,
+        ..TargetRules::kinds(&[
+            Mesh,
+            MeshSubset,
+            MeshGateway,
+            MeshService,
+            MeshServiceSubset,
+            Dataplane,
+        ])
+    };
+    if let Some(top) = top {
+        target("spec.targetRef", top, rules, violations);
+    }
+}
+
 fn is_valid_name(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-._".contains(c);
     name == UNRESOLVED_BACKEND || name.chars().all(is_allowed)

@@ -99,6 +99,7 @@ impl MeshIndex {
                 mesh: settings,
                 zone: context.zone.clone(),
                 matched: tables.target_refs.effective().clone(),
+                otlp_backends: crate::OtlpBackends::default(),
                 policies: tables.policies.clone(),
             },
         })

@@ -471,6 +471,7 @@ impl GatewayGroup {
                             .selects(policy, &self.attachment(tags, tables))
                     })
             }),
+            otlp_backends: tables.otlp_backends.clone(),
             permissions: match mesh.mtls() {
                 Some(_) => tables.policies.only::<TrafficPermission>(),
                 None => PolicySet::default(),

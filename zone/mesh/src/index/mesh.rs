@@ -136,6 +136,7 @@ impl MeshIndex {
             mesh,
             zone: context.zone.clone(),
             matched: self.target_refs.of_sidecar(name),
+            otlp_backends: self.tables.otlp_backends.clone(),
             policies: self.tables.policies.clone(),
         })
     }
@@ -302,6 +303,7 @@ impl MeshIndex {
         add_keys::<kinds::Secret>(mesh, tables.secrets.keys(), keys);
         keys.extend(tables.mesh_services.keys().cloned());
         keys.extend(tables.target_refs.keys().cloned());
+        keys.extend(tables.otlp_backends.keys().cloned());
         keys.extend(tables.policies.iter().map(|policy| policy.key().clone()));
         if tables.settings.is_some() {
             keys.insert(ResourceKey::of::<kinds::Mesh>("", mesh));

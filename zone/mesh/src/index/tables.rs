@@ -19,8 +19,8 @@ use crate::index::protocol_cache::LastKnownProtocols;
 use crate::index::route::Routes;
 use crate::index::service::Services;
 use crate::model::{
-    CaSource, Egress, GatewayProxy, LocalAddresses, MeshSettings, PolicySet, RemoteService,
-    SecretData, admin_endpoint, parse_ip,
+    CaSource, Egress, GatewayProxy, LocalAddresses, MeshSettings, OtlpBackends, PolicySet,
+    RemoteService, SecretData, admin_endpoint, parse_ip,
 };
 use crate::view::{MissingSecretPolicy, UpstreamView};
 
@@ -43,6 +43,7 @@ pub(super) struct Tables {
     pub(super) policies: PolicySet,
     pub(super) target_refs: PolicyTable,
     pub(super) secrets: BTreeMap<Arc<str>, Arc<SecretData>>,
+    pub(super) otlp_backends: OtlpBackends,
 }
 
 impl Tables {
@@ -62,6 +63,7 @@ impl Tables {
             mesh_services: MeshServices::default(),
             policies: PolicySet::default(),
             secrets: BTreeMap::new(),
+            otlp_backends: OtlpBackends::default(),
         }
     }
 
@@ -205,6 +207,7 @@ impl Tables {
             && self.policies.is_empty()
             && self.target_refs.is_empty()
             && self.secrets.is_empty()
+            && self.otlp_backends.keys().next().is_none()
     }
 }
 

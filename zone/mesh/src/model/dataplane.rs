@@ -35,6 +35,8 @@ pub struct GatewayProxy {
     pub tags: Tags,
     /// The Kubernetes namespace of the pod, if any.
     pub namespace: Option<String>,
+    /// The `kuma.io/workload` label, if any.
+    pub workload: Option<String>,
     /// Port of Envoy's admin interface on 127.0.0.1, or 0 if it is disabled.
     pub admin_port: u32,
 }
@@ -260,6 +262,7 @@ impl IndexedDataplane {
                     address: networking.address.clone(),
                     tags: builtin.tags.clone(),
                     namespace: resource.label(label::NAMESPACE).map(str::to_owned),
+                    workload: resource.label(label::WORKLOAD).map(str::to_owned),
                     admin_port: admin_port(&networking),
                 })
             });

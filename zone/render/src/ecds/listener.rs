@@ -97,7 +97,7 @@ impl EcdsListener {
 /// Returns the listener's body with each network filter configuration replaced by the result of
 /// `change`, or `None` if nothing was replaced. `change` receives a name that is unique to the
 /// listener and the chain's server names.
-pub(super) fn rewrite_filters(
+pub(crate) fn rewrite_filters(
     original: &XdsResource,
     mut change: impl FnMut(&str, Any) -> Option<ConfigType>,
 ) -> Option<Bytes> {
@@ -121,7 +121,7 @@ pub(super) fn rewrite_filters(
 
 /// Returns the listener with a new body and without the cluster references that `extracted` now
 /// holds.
-pub(super) fn with_body(
+pub(crate) fn with_body(
     original: &XdsResource,
     body: Bytes,
     extracted: &[Arc<XdsResource>],

@@ -65,6 +65,8 @@ pub(super) struct ChainContext<'a> {
     pub(super) proxy: &'a ir::Proxy,
     /// The primary listen address.
     pub(super) address: &'a str,
+    /// The access logs of the chain.
+    pub(super) logs: &'a [ir::AccessLog],
 }
 
 /// Builds the HTTP connection manager filter for the route configuration `routes`. `hostname` is
@@ -94,12 +96,7 @@ pub(super) fn tcp(route: &ir::TcpRoute, context: ChainContext<'_>) -> Filter {
         cluster_specifier: Some(cluster_specifier(&weights)),
         max_connect_attempts: attempts.and_then(|attempts| wire::uint32(attempts.value)),
         idle_timeout: Some(wire::duration(route.idle_timeout.value)),
-        access_log: context
-            .proxy
-            .tcp_log
-            .iter()
-            .map(access_log::logger)
-            .collect(),
+        access_log: context.logs.iter().map(access_log::logger).collect(),
         ..TcpProxy::default()
     };
     Filter {
@@ -134,12 +131,7 @@ fn connection_manager(
     let enabled = || Some(BoolValue { value: true });
     HttpConnectionManager {
         stat_prefix: stats::name(&context.gateway.service),
-        access_log: context
-            .proxy
-            .http_log
-            .iter()
-            .map(access_log::logger)
-            .collect(),
+        access_log: context.logs.iter().map(access_log::logger).collect(),
         tracing: context.proxy.tracing.as_ref().map(tracing::tracing),
         server_name: "Kuma Gateway".to_owned(),
         route_specifier: Some(RouteSpecifier::Rds(Rds {

@@ -12,6 +12,7 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::cluster::BUFFER_LIMIT;
 use crate::gateway::filter_chain::{self, ChainContext, DownstreamKind};
+use crate::policy::access_log;
 use crate::resource::XdsResource;
 use crate::tls::inspector::tls_inspector;
 use crate::tls::{TlsSocket, context};
@@ -31,6 +32,7 @@ pub(super) fn render(
         gateway,
         proxy,
         address: &primary.to_string(),
+        logs: &[],
     };
     let address = |ip: &IpAddr| Some(wire::address(&ip.to_string(), listener.port));
     let additional = others.iter().map(|ip| AdditionalAddress {
@@ -42,6 +44,12 @@ pub(super) fn render(
     for chain in &listener.chains {
         let tls = tls_socket(chain, &gateway.mesh);
         secrets.extend(tls.iter().flat_map(|tls| &tls.secrets).cloned());
+        let logs = &proxy.logs(chain);
+        clusters.extend(access_log::clusters(logs));
+        let chain_context = ChainContext {
+            logs,
+            ..chain_context
+        };
         chains.push(build_chain(chain, tls, chain_context));
         match &chain.traffic {
             Traffic::Http { route_table } => {

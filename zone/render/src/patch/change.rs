@@ -29,7 +29,9 @@ impl MessageChange {
     ) -> Result<Self, String> {
         if value.is_json_patch {
             let operations = serde_json::from_str(value.text);
-            operations.map(Self::Json).map_err(|error| error.to_string())
+            operations
+                .map(Self::Json)
+                .map_err(|error| error.to_string())
         } else {
             merge(value.text).map(|patch| Self::Merge(Box::new(patch)))
         }

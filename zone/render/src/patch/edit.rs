@@ -55,10 +55,7 @@ impl<'a> From<&'a ResourceSelector> for PatchMatch<'a> {
 
 impl<'p> SnapshotEditor<'p> {
     pub(super) fn new(snapshot: &'p mut XdsSnapshot, origins: &'p mut ResourceOrigins) -> Self {
-        Self {
-            snapshot,
-            origins,
-        }
+        Self { snapshot, origins }
     }
 
     /// Returns the matching resources of one type, sorted by name.
@@ -71,7 +68,8 @@ impl<'p> SnapshotEditor<'p> {
             .of_type(type_url)
             .filter(|resource| matcher.name.is_empty() || resource.name == matcher.name)
             .filter(|resource| {
-                matcher.origin.is_empty() || self.origins.get(type_url, &resource.name) == matcher.origin
+                matcher.origin.is_empty()
+                    || self.origins.get(type_url, &resource.name) == matcher.origin
             })
             .cloned()
             .collect()
@@ -85,8 +83,7 @@ impl<'p> SnapshotEditor<'p> {
         origin: &'static str,
     ) -> Result<Effect, String> {
         let resource = build_resource(type_url, body)?;
-        self.origins
-            .insert(type_url, &resource.name, origin);
+        self.origins.insert(type_url, &resource.name, origin);
         let version = resource.version.clone();
         let before = self.snapshot.insert(type_url, resource);
         let unchanged = before.is_some_and(|before| before.version == version);

@@ -70,7 +70,7 @@ impl<F: AnyFilter> Operation<F> {
             FilterOperation::Remove => Self::Remove,
             FilterOperation::Patch => {
                 let merge = |text: &str| envoy::parse_config_patch(&F::full_name(), text);
-Self::Patch(MessageChange::parse(value, merge)?)
+                Self::Patch(MessageChange::parse(value, merge)?)
             }
         })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_ir::name::{COLLECTOR_PREFIX, LOG_COLLECTOR_PREFIX, METRICS_PREFIX, MESH_TRACE_PREFIX};
+use torii_ir::name::{COLLECTOR_PREFIX, LOG_COLLECTOR_PREFIX, MESH_TRACE_PREFIX, METRICS_PREFIX};
 
 use crate::resource::TypeUrl;
 

@@ -76,7 +76,14 @@ pub(crate) fn report_removed(
         ("conf.imports", cause)
     } else {
         let cause = "removes it or a part that it needs: narrow the 'match' of the modification";
-        (if is_template { "conf.modifications" } else { &*patches.source.field }, cause)
+        (
+            if is_template {
+                "conf.modifications"
+            } else {
+                &*patches.source.field
+            },
+            cause,
+        )
     };
     let mut error = |resource: &ir::ResourceRef, field: &str, reason: String| {
         let location = DiagnosticLocation {
@@ -86,8 +93,7 @@ pub(crate) fn report_removed(
         report.error(location, field, reason);
     };
     let (resource, first_field) = (&first.resource, &first.field);
-    let reason =
-        format!("{first_field} of {resource} is not served, because this {noun} {cause}");
+    let reason = format!("{first_field} of {resource} is not served, because this {noun} {cause}");
     error(template, field, reason);
     for (source, what) in removed {
         let reason = format!("the {what} is not served, because {template} {cause}");

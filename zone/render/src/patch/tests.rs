@@ -122,7 +122,12 @@ struct Outcome {
 fn apply(snapshot: &mut XdsSnapshot, template: &Policy<ProxyTemplate>) -> Outcome {
     let mut report = Diagnostics::default();
     let patches = proxy_template::translate(template, &mut report);
-    super::apply(snapshot, &patches, &mut report);
+    super::apply(
+        snapshot,
+        &patches,
+        &mut super::ResourceOrigins::default(),
+        &mut report,
+    );
     let problems = |found: Vec<Diagnostic>| {
         let found = found.into_iter();
         found.map(|found| (found.field, found.reason)).collect()

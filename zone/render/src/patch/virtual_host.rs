@@ -33,11 +33,13 @@ enum Operation {
 impl Operation {
     fn parse(operation: ResourceOperation, value: PatchText<'_>) -> Result<Self, String> {
         Ok(match operation {
-            ResourceOperation::Add => {
-                Self::Add(Box::new(decode(&envoy::parse_message(MESSAGE, value.text)?)?))
-            }
+            ResourceOperation::Add => Self::Add(Box::new(decode(&envoy::parse_message(
+                MESSAGE, value.text,
+            )?)?)),
             ResourceOperation::Remove => Self::Remove,
-            ResourceOperation::Patch => Self::Patch(MessageChange::parse(value, |text| envoy::parse_patch(MESSAGE, text))?),
+            ResourceOperation::Patch => Self::Patch(MessageChange::parse(value, |text| {
+                envoy::parse_patch(MESSAGE, text)
+            })?),
         })
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use torii_ir::{Diagnostic, Diagnostics};
 use torii_mesh::{GatewayProxy, MissingSecretPolicy};
+use torii_translate::policy::telemetry::{AgentTelemetry, ProxyHost};
 use torii_translate::{ProxyTranslator, Translation};
 
 use crate::dp_features::DEFAULT_SYSTEM_CA;
@@ -32,6 +33,8 @@ pub struct PerProxyInput {
     pub extra_addresses: Arc<[IpAddr]>,
     /// Path of the file with the CA certificates that the proxy's host trusts.
     pub system_ca: Option<Arc<str>>,
+    /// The settings of the data plane agent for metrics and collectors.
+    pub telemetry: AgentTelemetry,
 }
 
 impl PerProxyInput {
@@ -44,6 +47,7 @@ impl PerProxyInput {
             log_pipe: None,
             extra_addresses: Arc::default(),
             system_ca: Some(DEFAULT_SYSTEM_CA.into()),
+            telemetry: AgentTelemetry::ASSUMED,
         }
     }
 }
@@ -61,9 +65,10 @@ pub struct PerProxyRenderer {
 struct CachedProxy {
     input: PerProxyInput,
     translator: Arc<ProxyTranslator>,
-    /// The listeners and the runtime layer.
+    /// The listeners, the runtime layer and the clusters of the telemetry.
     snapshot: XdsSnapshot,
     errors: Vec<Diagnostic>,
+    notes: Vec<Diagnostic>,
     /// The SDS secret with the proxy's certificate.
     identity: Option<Arc<XdsResource>>,
 }
@@ -84,6 +89,9 @@ impl PerProxyRenderer {
         let mut snapshot = shared.snapshot.clone();
         snapshot.copy_type_from(TypeUrl::Listener, &last.snapshot);
         snapshot.copy_type_from(TypeUrl::Runtime, &last.snapshot);
+        for cluster in last.snapshot.of_type(TypeUrl::Cluster) {
+            snapshot.upsert(TypeUrl::Cluster, cluster.clone());
+        }
         if let Some(identity) = last.identity.as_ref().filter(|_| gateway.needs_identity) {
             snapshot.upsert(TypeUrl::Secret, identity.clone());
         }
@@ -91,6 +99,7 @@ impl PerProxyRenderer {
         report.extend_errors(errors);
         report.extend_notes(notes);
         report.extend_errors(&last.errors);
+        report.extend_notes(&last.notes);
         let system_ca = input.system_ca.as_deref();
         if system_ca != Some(DEFAULT_SYSTEM_CA) {
             for (name, node) in &shared.system_verified_clusters {
@@ -100,9 +109,10 @@ impl PerProxyRenderer {
                 }
             }
         }
-        if let Some(patches) = &gateway.patches {
+        let mut origins = patch::ResourceOrigins::default();
+        for patches in gateway.all_patches() {
             let generated = snapshot.clone();
-            patch::apply(&mut snapshot, patches, &mut report);
+            patch::apply(&mut snapshot, patches, &mut origins, &mut report);
             patch::report_removed(gateway, patches, (&generated, &snapshot), &mut report);
         }
         self.last = Some(last);
@@ -147,8 +157,13 @@ impl CachedProxy {
         let Translation {
             gateway, proxies, ..
         } = &shared.translation;
-        let log_pipe = input.log_pipe.as_deref();
-        let proxy = proxies.translate(&input.proxy, &input.extra_addresses, log_pipe, &mut report);
+        let host = ProxyHost {
+            log_pipe: input.log_pipe.as_deref(),
+            system_ca: input.system_ca.as_deref(),
+            agent: &input.telemetry,
+        };
+        let proxy = proxies.translate(&input.proxy, &input.extra_addresses, host, &mut report);
+        let (errors, notes) = report.finish();
         let placeholder = || {
             (shared.view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder)
                 .then(|| Arc::new(ProxyIdentity::placeholder()))
@@ -157,7 +172,8 @@ impl CachedProxy {
         Self {
             translator: proxies.clone(),
             snapshot: render_listeners(gateway, &proxy),
-            errors: report.finish().0,
+            errors,
+            notes,
             identity: identity.map(|identity| {
                 let mesh = &input.proxy.id.mesh;
                 Arc::new(secret::identity(mesh, &identity.chain, &identity.key))
@@ -172,6 +188,8 @@ impl CachedProxy {
             && self.input.proxy == input.proxy
             && self.input.identity == input.identity
             && self.input.log_pipe == input.log_pipe
+            && self.input.system_ca == input.system_ca
+            && self.input.telemetry == input.telemetry
             && self.input.extra_addresses == input.extra_addresses
     }
 }

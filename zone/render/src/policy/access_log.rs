@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use prost::{Message as _, Name as _};
+
 use torii_ir::{self as ir, LogCondition, LogSink, LogValue};
 use torii_proto::envoy::config::accesslog::v3::access_log::ConfigType;
 use torii_proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
@@ -11,18 +13,23 @@ use torii_proto::envoy::config::accesslog::v3::{
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::substitution_format_string::Format;
 use torii_proto::envoy::config::core::v3::{ApiVersion, DataSource, SubstitutionFormatString};
+use torii_proto::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
 use torii_proto::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use torii_proto::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
 use torii_proto::envoy::extensions::access_loggers::filters::cel::v3::ExpressionFilter;
 use torii_proto::envoy::extensions::access_loggers::grpc::v3::CommonGrpcAccessLogConfig;
 use torii_proto::envoy::extensions::access_loggers::open_telemetry::v3::OpenTelemetryAccessLogConfig;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
+use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
 use torii_proto::envoy::opentelemetry::proto::common::v1::{
     AnyValue, ArrayValue, KeyValue, KeyValueList, any_value,
 };
 
+use crate::ecds::{rewrite_filters, with_body};
 use crate::policy::collector;
+use crate::resource::XdsResource;
 use crate::wire;
 
 /// The `log_name` attribute of OpenTelemetry log records, as in Kuma.
@@ -75,19 +82,66 @@ pub(crate) fn clusters(logs: &[ir::AccessLog]) -> impl Iterator<Item = Arc<str>>
     logs.iter().filter_map(ir::AccessLog::cluster).cloned()
 }
 
-fn file_format(format: &LogValue) -> Format {
-    match json_value(format).kind {
-        Some(Kind::StructValue(fields)) => Format::JsonFormat(fields),
-        _ => {
-            let text = match format {
-                LogValue::Text(text) => text.as_str(),
-                LogValue::List(_) | LogValue::Map(_) => "",
-            };
-            Format::TextFormatSource(DataSource {
-                specifier: Some(Specifier::InlineString(format!("{text}\n"))),
-                ..DataSource::default()
-            })
+/// Returns whether a log depends on the SNI, which only a TLS inspector provides.
+pub(crate) fn reads_server_name(logs: &[ir::AccessLog]) -> bool {
+    let mut conditions = logs.iter().flat_map(|log| &log.conditions);
+    conditions.any(|condition| matches!(condition, LogCondition::ServerName(_)))
+}
+
+/// Returns the name that the route of an outbound's rule needs for these logs, or an empty string.
+pub(crate) fn required_route_name(logs: &[ir::AccessLog], rule: usize) -> String {
+    let mut conditions = logs.iter().flat_map(|log| &log.conditions);
+    let is_used = conditions.any(|condition| {
+        matches!(condition, LogCondition::Rule(index) | LogCondition::NotRule(index) if *index == rule)
+    });
+    if is_used {
+        route_name(rule)
+    } else {
+        String::new()
+    }
+}
+
+fn route_name(rule: usize) -> String {
+    format!("rule_{rule}")
+}
+
+/// Returns the listener with logs in all of its HTTP connection managers and TCP proxies, or `None`
+/// if there are no logs.
+pub(crate) fn with_logs(
+    resource: &XdsResource,
+    http: &[ir::AccessLog],
+    tcp: &[ir::AccessLog],
+) -> Option<XdsResource> {
+    /// Field numbers of `HttpConnectionManager.access_log` and `TcpProxy.access_log`.
+    const FIELDS: (u32, u32) = (13, 5);
+    if http.is_empty() && tcp.is_empty() {
+        return None;
+    }
+    let body = rewrite_filters(resource, |_, mut config| {
+        let (field, logs) = match &config.type_url {
+            url if *url == HttpConnectionManager::type_url() => (FIELDS.0, http),
+            url if *url == TcpProxy::type_url() => (FIELDS.1, tcp),
+            _ => return None,
+        };
+        for log in logs {
+            wire::append(&mut config.value, field, &logger(log).encode_to_vec());
         }
+        Some(FilterConfig::TypedConfig(config))
+    })?;
+    let existing = resource.clusters.iter().cloned();
+    let all = existing.chain(clusters(http)).chain(clusters(tcp));
+    Some(with_body(resource, body, &[]).with_clusters(all))
+}
+
+fn file_format(format: &LogValue) -> Format {
+    match (format, json_value(format).kind) {
+        (LogValue::Text(text), _) => Format::TextFormatSource(DataSource {
+            specifier: Some(Specifier::InlineString(format!("{text}\n"))),
+            ..DataSource::default()
+        }),
+        (_, Some(Kind::StructValue(fields))) => Format::JsonFormat(fields),
+        // A file's format is never a list.
+        _ => Format::JsonFormat(Struct::default()),
     }
 }
 
@@ -164,6 +218,8 @@ fn filter(conditions: &[LogCondition]) -> Option<AccessLogFilter> {
         LogCondition::ServerName(name) => {
             format!("connection.requested_server_name == {}", quote(name))
         }
+        LogCondition::Rule(index) => format!("xds.route_name == '{}'", route_name(*index)),
+        LogCondition::NotRule(index) => format!("xds.route_name != '{}'", route_name(*index)),
     });
     let config = ExpressionFilter {
         expression: terms.reduce(|all, term| format!("{all} && {term}"))?,

@@ -11,6 +11,7 @@ use torii_ir::{self as ir, Diagnostics};
 use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_resource::format::universal;
 use torii_translate::Translator;
+use torii_translate::policy::telemetry::ProxyHost;
 
 use crate::support::{changes, gateway_view, golden_inputs, golden_resources, parse_resources};
 
@@ -18,9 +19,15 @@ use crate::support::{changes, gateway_view, golden_inputs, golden_resources, par
 pub(crate) fn translate_to_json(view: &GatewayView) -> Value {
     let translation = Translator::default().translate(&view.group);
     let report = &mut Diagnostics::default();
-    let proxy = translation
-        .proxies
-        .translate(&view.proxy, &[], None, report);
+    let proxy = translation.proxies.translate(
+        &view.proxy,
+        &[],
+        ProxyHost {
+            log_pipe: None,
+            ..ProxyHost::ASSUMED
+        },
+        report,
+    );
     json!({ "gateway": translation.gateway, "proxy": proxy })
 }
 

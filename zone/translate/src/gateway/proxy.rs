@@ -1,6 +1,7 @@
 //! Translates the settings that differ between the proxies of a gateway group: addresses, access
-//! logs and tracing.
+//! logs, tracing and metrics.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -9,6 +10,8 @@ use torii_mesh::GatewayProxy;
 use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TracingBackend};
 use torii_resource::{ResourceKey, kinds};
 
+use crate::gateway::telemetry::GatewayTelemetry;
+use crate::policy::telemetry::{ProxyHost, TelemetryProxy};
 use crate::policy::{access_log, tracing};
 
 /// The settings of a gateway group that are completed for each proxy.
@@ -19,11 +22,11 @@ pub struct ProxyTranslator {
     pub(super) listeners: Arc<[ir::Listener]>,
     pub(super) log: Option<LoggingBackend>,
     pub(super) trace: Option<TracingBackend>,
+    pub(super) telemetry: GatewayTelemetry,
 }
 
 impl ProxyTranslator {
-    /// Translates one proxy. `extra_addresses` are additional addresses to listen on, and
-    /// `log_pipe` is the pipe from which the proxy's agent reads access logs.
+    /// Translates one proxy. `extra_addresses` are additional addresses to listen on.
     ///
     /// An invalid address is reported for each listener. An unusable logging or tracing backend,
     /// such as one that points to the proxy itself, is reported and omitted.
@@ -31,7 +34,7 @@ impl ProxyTranslator {
         &self,
         proxy: &GatewayProxy,
         extra_addresses: &[IpAddr],
-        log_pipe: Option<&str>,
+        host: ProxyHost<'_>,
         report: &mut Diagnostics,
     ) -> ir::Proxy {
         let dataplane = ResourceRef::of::<kinds::Dataplane>(&*proxy.id.mesh, &*proxy.id.name);
@@ -47,7 +50,7 @@ impl ProxyTranslator {
             address: &proxy.address,
             destination: "*",
             direction: "INBOUND",
-            pipe: log_pipe,
+            pipe: host.log_pipe,
         };
         let logs = self.log.as_ref().and_then(|backend| {
             let logs = if access_log::points_to_proxy(backend, &local_addresses) {
@@ -71,13 +74,29 @@ impl ProxyTranslator {
             Some(tracing)
         });
         let (http_log, tcp_log) = logs.unzip();
-        ir::Proxy {
+        let mut node = ir::Proxy {
             source: dataplane.field("networking"),
             addresses,
             http_log,
             tcp_log,
             tracing,
-        }
+            chain_logs: BTreeMap::new(),
+            collectors: Vec::new(),
+            metrics: Vec::new(),
+        };
+        let namespace = proxy.namespace.as_deref().unwrap_or_default();
+        let described = TelemetryProxy {
+            mesh: &self.mesh,
+            zone: &self.telemetry.zone,
+            service: &self.service,
+            address: &proxy.address,
+            workload: proxy.workload.as_deref().map(|name| (namespace, name)),
+            local_addresses,
+            backends: &self.telemetry.backends,
+            host,
+        };
+        self.telemetry.apply(&described, &mut node, report);
+        node
     }
 
     fn served(&self) -> impl Iterator<Item = &ir::Listener> {

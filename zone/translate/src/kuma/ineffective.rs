@@ -189,6 +189,6 @@ fn report_mesh(mesh: &MeshSettings, report: &mut Diagnostics) {
         xds_name: "all resources",
         resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
     };
-    let reason = "has no effect: proxies do not expose a separate metrics port";
+    let reason = "has no effect: use a MeshMetric to open a metrics port";
     report.note(location, "metrics.backends", reason);
 }

@@ -3,23 +3,23 @@
 //!
 //! The caller selects the TrafficLog that applies to a proxy.
 
-mod format;
+pub(super) mod format;
 
 use torii_ir::format::escape_literal;
-use torii_ir::{AccessLog, ResourceRef};
+use torii_ir::{AccessLog, LogSink, LogValue, ResourceRef};
 use torii_mesh::{LocalAddresses, LoopReason, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TrafficLog};
 use torii_resource::format::proto_struct;
 use torii_resource::kinds::Mesh;
 
-const DEFAULT_HTTP: &str = "[%START_TIME%] %KUMA_MESH% \
+pub(super) const DEFAULT_HTTP: &str = "[%START_TIME%] %KUMA_MESH% \
     \"%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL%\" %RESPONSE_CODE% %RESPONSE_FLAGS% \
     %BYTES_RECEIVED% %BYTES_SENT% %DURATION% %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \"%REQ(X-FORWARDED-FOR)%\" \
     \"%REQ(USER-AGENT)%\" \"%REQ(X-B3-TRACEID?X-DATADOG-TRACEID)%\" \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \
     \"%KUMA_SOURCE_SERVICE%\" \"%KUMA_DESTINATION_SERVICE%\" \"%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%\" \
     \"%UPSTREAM_HOST%\"";
 
-const DEFAULT_TCP: &str = "[%START_TIME%] %RESPONSE_FLAGS% %KUMA_MESH% \
+pub(super) const DEFAULT_TCP: &str = "[%START_TIME%] %RESPONSE_FLAGS% %KUMA_MESH% \
     %KUMA_SOURCE_ADDRESS_WITHOUT_PORT%(%KUMA_SOURCE_SERVICE%)->%UPSTREAM_HOST%(%KUMA_DESTINATION_SERVICE%) \
     took %DURATION%ms, sent %BYTES_SENT% bytes, received: %BYTES_RECEIVED% bytes";
 
@@ -100,8 +100,12 @@ fn logger(
     let source = ResourceRef::of::<Mesh>("", origin.mesh);
     let log = |path: &str, format| AccessLog {
         source: source.field(format!("logging.backends[{}]", backend.name)),
-        path: path.to_owned(),
-        format,
+        sink: LogSink::File {
+            path: path.to_owned(),
+            format: LogValue::Text(format),
+            omit_empty_values: false,
+        },
+        conditions: Vec::new(),
     };
     match backend.r#type.as_str() {
         "file" => Ok(log(setting("path")?, text)),

@@ -40,6 +40,7 @@ pub fn translate(policy: &Policy<ProxyTemplate>, report: &mut Diagnostics) -> Pa
             value_field: format!("conf.resources[{index}].resource"),
             for_other_proxies: false,
             target: PatchTarget::Resource,
+            is_json_patch: false,
             value: SecretString::new(&raw.resource),
         })
         .collect();
@@ -58,6 +59,7 @@ pub fn translate(policy: &Policy<ProxyTemplate>, report: &mut Diagnostics) -> Pa
                 source: template.field(path),
                 for_other_proxies: NON_GATEWAY_ORIGINS.contains(&origin(&target)),
                 target,
+                is_json_patch: false,
                 value: SecretString::new(value),
             }),
             Err(reason) => report.error(location, format!("{path}.{member}.operation"), reason),

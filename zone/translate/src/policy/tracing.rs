@@ -75,6 +75,7 @@ pub fn translate(
                 protobuf: zipkin.protobuf,
                 trace_id_128bit: zipkin.trace_id_128bit,
                 shared_span_context: zipkin.shared_span_context,
+                split_spans: false,
             };
             (provider, zipkin.collector, zipkin.tls)
         }
@@ -94,11 +95,18 @@ pub fn translate(
         host: address.host.to_owned(),
         port: address.port,
         tls,
+        trusted_ca: None,
+        http2: false,
     };
     let tracing = ir::Tracing {
         source: collector.source.clone(),
         cluster: collector.cluster.clone(),
         sampling,
+        client_sampling: None,
+        random_sampling: None,
+        sampling_sources: Vec::new(),
+        single_span: false,
+        tags: Vec::new(),
         provider,
     };
     Ok((tracing, collector))

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use torii_resource::json_kind::JsonKind;
 use torii_resource::{Resource, ResourceKey, kinds, registry};
 
 use crate::index::hostnames::HostnameChanges;
@@ -76,6 +77,15 @@ impl MeshIndex {
                 );
                 self.put_secret(name, new.map(Arc::new), affected);
                 result
+            }
+            kind if kind == <kinds::MeshOpenTelemetryBackend as JsonKind>::DESCRIPTOR.name => {
+                let before = self.tables.otlp_backends.clone();
+                let result = self.tables.otlp_backends.put(key, resource);
+                if self.tables.otlp_backends != before {
+                    self.invalidate_sidecars(affected);
+                    invalidate_groups(&mut self.groups, |_| true, affected);
+                }
+                return Some(result);
             }
             kind if is_kind::<kinds::Mesh>(kind) => {
                 let (new, result) = split_result(resource.map(MeshSettings::decode));

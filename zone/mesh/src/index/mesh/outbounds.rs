@@ -58,7 +58,11 @@ impl MeshIndex {
             matched: self
                 .target_refs
                 .of_sidecar(&proxy.id.name)
-                .filter(|policy| !policy.to.is_empty() || policy.invalid.is_some()),
+                .filter(|policy| {
+                    !policy.to.is_empty()
+                        || policy.invalid.is_some()
+                        || matches!(policy.kind, "MeshTrace" | "MeshProxyPatch")
+                }),
             policies: self.tables.policies.clone(),
         })
     }

@@ -24,7 +24,7 @@ use crate::mesh::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::mesh::inbound::model::ServedInbound;
 use crate::mesh::inbound::rules::InboundPolicies;
 use crate::mesh::inbound::source;
-use crate::policy::{fault_injection, rate_limit, tracing};
+use crate::policy::{access_log, fault_injection, rate_limit, tracing};
 use crate::{stats, unsent, wire};
 
 /// Fixed timeout that no policy changes (policies §7.2).
@@ -58,6 +58,7 @@ pub(crate) fn manager(
                 ..SetCurrentClientCertDetails::default()
             },
         ),
+        access_log: rules.logs.iter().map(access_log::logger).collect(),
         tracing: rules.tracing.as_ref().map(tracing::tracing),
         local_reply_config: Some(unsent::local_reply()),
         http_filters: filters(inbound.workload.protocol, rules),

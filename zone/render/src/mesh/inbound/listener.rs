@@ -21,6 +21,7 @@ use crate::mesh::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::mesh::inbound::model::{MtlsMode, ServedInbound};
 use crate::mesh::inbound::rules::InboundPolicies;
 use crate::mesh::inbound::{http, rbac};
+use crate::policy::access_log;
 use crate::resource::XdsResource;
 use crate::stats;
 use crate::tls::context;
@@ -53,6 +54,7 @@ pub(crate) fn build(
     let (chains, secrets) = build_filter_chains(inbound, access, rules);
     let inspectors = match access.mtls_mode {
         MtlsMode::Permissive => vec![tls_inspector()],
+        MtlsMode::Strict if access_log::reads_server_name(&rules.logs) => vec![tls_inspector()],
         MtlsMode::Off | MtlsMode::Strict => Vec::new(),
     };
     // Proxies send a ClientHello immediately. A client that sends nothing is not a proxy and may be
@@ -84,6 +86,7 @@ pub(crate) fn build(
     let mut body = listener.encode_to_vec();
     wire::append(&mut body, METADATA_FIELD, &metadata);
     let collector = rules.tracing.iter().map(|tracing| tracing.cluster.clone());
+    let collector = collector.chain(access_log::clusters(&rules.logs));
     XdsResource::from_body(inbound.listener.clone(), Bytes::from(body))
         .with_clusters(collector.chain([Arc::from(inbound.cluster.as_str())]))
         .with_secrets(secrets)
@@ -146,6 +149,7 @@ pub(crate) fn filter(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> Fi
                 stat_prefix: stats::name(&inbound.cluster),
                 cluster_specifier: Some(ClusterSpecifier::Cluster(inbound.cluster.clone())),
                 idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
+                access_log: rules.logs.iter().map(access_log::logger).collect(),
                 ..TcpProxy::default()
             };
             ("envoy.filters.network.tcp_proxy", wire::any(&proxy))

@@ -27,6 +27,8 @@ pub(crate) struct InboundPolicies {
     pub(crate) limits: Vec<SourceRateLimit>,
     /// Tracing settings, if tracing is enabled.
     pub(crate) tracing: Option<Tracing>,
+    /// Access logs, which also apply to TCP inbounds.
+    pub(crate) logs: Vec<torii_ir::AccessLog>,
 }
 
 /// A rate limit for requests from a set of sources.

@@ -55,7 +55,7 @@ pub(crate) fn manager(
             .then_some(BoolValue { value: true }),
         max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         http_protocol_options: Some(http1_options(address_as_host(outbound.address))),
-        access_log: settings.log.iter().map(access_log::logger).collect(),
+        access_log: settings.logs.iter().map(access_log::logger).collect(),
         tracing: settings.tracing.as_ref().map(tracing::tracing),
         http_filters: filters(settings),
         route_specifier: Some(RouteSpecifier::RouteConfig(routes(
@@ -97,7 +97,10 @@ fn routes(
     settings: &OutboundSettings<'_>,
 ) -> RouteConfiguration {
     let rules = target.rules.iter();
-    let rules = rules.map(|rule| rule_route(rule, settings));
+    let rules = rules.enumerate().map(|(index, rule)| Route {
+        name: access_log::required_route_name(&settings.logs, index),
+        ..rule_route(rule, settings)
+    });
     let catch_all = Route {
         r#match: Some(match_all()),
         action: Some(Action::Route(route_action(

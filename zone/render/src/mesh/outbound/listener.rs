@@ -41,7 +41,7 @@ pub(crate) struct OutboundSettings<'a> {
     /// Maximum number of attempts to open a TCP connection.
     pub(crate) max_connect_attempts: Option<u32>,
     pub(crate) limit: Option<ir::RateLimit>,
-    pub(crate) log: Option<ir::AccessLog>,
+    pub(crate) logs: Vec<ir::AccessLog>,
     pub(crate) tracing: Option<ir::Tracing>,
     /// Value of the `x-kuma-tags` header, which identifies this proxy.
     pub(crate) tags_header: &'a str,
@@ -99,8 +99,11 @@ pub(crate) fn build(
         .tracing
         .iter()
         .map(|tracing| tracing.cluster.clone());
-    XdsResource::from_body(outbound.listener_name(), Bytes::from(body))
-        .with_clusters(clusters.chain(collector))
+    XdsResource::from_body(outbound.listener_name(), Bytes::from(body)).with_clusters(
+        clusters
+            .chain(collector)
+            .chain(access_log::clusters(&settings.logs)),
+    )
 }
 
 /// Builds the TCP proxy. The HTTP rules of a TrafficRoute do not apply to it.
@@ -119,7 +122,7 @@ fn tcp_proxy(
         cluster_specifier: Some(filter_chain::cluster_specifier(&weights)),
         max_connect_attempts: settings.max_connect_attempts.and_then(wire::uint32),
         idle_timeout: Some(wire::duration(settings.timeouts.tcp_idle.value)),
-        access_log: settings.log.iter().map(access_log::logger).collect(),
+        access_log: settings.logs.iter().map(access_log::logger).collect(),
         ..TcpProxy::default()
     }
 }

@@ -16,7 +16,7 @@ use torii_translate::outbound::{
 };
 use torii_translate::policy::timeout::Timeouts;
 use torii_translate::policy::tracing::Tracer;
-use torii_translate::policy::{access_log, rate_limit, retry};
+use torii_translate::policy::{access_log, mesh_access_log, rate_limit, retry};
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{ClusterSpec, translate, translate_for_pod};
 use torii_translate::upstream::policies::PolicySource;
@@ -26,6 +26,8 @@ use crate::dp_features::DataplaneFeatures;
 use crate::mesh::outbound::listener::OutboundSettings;
 use crate::mesh::outbound::{listener, passthrough};
 use crate::mesh::proxy::outbound_cache::{OutboundCache, OutboundKey, RenderedOutbound};
+use crate::mesh::proxy::sidecar::SidecarTelemetry;
+use crate::patch::sidecar::patch_outbound;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::{cluster, endpoint};
 
@@ -39,6 +41,7 @@ struct OutboundParams<'a> {
     /// Value of the tags header that identifies the proxy.
     tags_header: String,
     tracer: Option<Tracer<'a>>,
+    telemetry: SidecarTelemetry<'a>,
     features: &'a DataplaneFeatures,
     dataplane: &'a ResourceKey,
 }
@@ -157,6 +160,8 @@ impl<'a> OutboundParams<'a> {
             view,
             client,
             tracer,
+            // The proxy's own resources report the problems.
+            telemetry: SidecarTelemetry::new(view, features, &mut Diagnostics::default()),
             features,
             dataplane,
         })
@@ -177,6 +182,11 @@ impl<'a> OutboundParams<'a> {
         self.for_each_listener(key, |outbound| {
             self.render_listener(outbound, &mut rendered)
         });
+        patch_outbound(
+            &mut rendered.resources,
+            &self.telemetry.patches,
+            &mut rendered.report,
+        );
         rendered
     }
 
@@ -312,7 +322,7 @@ impl<'a> OutboundParams<'a> {
             limit: is_rate_limited
                 .then(|| self.external_rate_limit(outbound, &mut rendered.report))
                 .flatten(),
-            log: self.build_access_log(outbound, protocol, &mut rendered.report),
+            logs: self.access_logs(outbound, &target, protocol, &mut rendered.report),
             tracing: protocol
                 .is_http()
                 .then(|| self.tracing_settings(outbound))
@@ -375,7 +385,27 @@ impl<'a> OutboundParams<'a> {
 
     fn tracing_settings(&self, outbound: ServedOutbound<'_>) -> Option<ir::Tracing> {
         let direction = format!("OUTBOUND_{}", outbound.service);
-        self.tracer?.settings(self.service, &direction)
+        let tracing = self.telemetry.tracing(&direction);
+        tracing.or_else(|| self.tracer?.settings(self.service, &direction))
+    }
+
+    /// Returns the log of the TrafficLog, followed by those of the MeshAccessLogs.
+    fn access_logs(
+        &self,
+        outbound: ServedOutbound<'_>,
+        target: &OutboundTarget<'_>,
+        protocol: Protocol,
+        report: &mut Diagnostics,
+    ) -> Vec<ir::AccessLog> {
+        let first = self.build_access_log(outbound, protocol, report);
+        let destination = (
+            self.client.upstreams.destination(outbound.tags),
+            outbound.service,
+        );
+        let rules = protocol.is_http().then_some(&target.rules[..]);
+        let (proxy, matched) = (&self.telemetry.proxy, &self.client.matched);
+        let others = mesh_access_log::outbound(proxy, matched, destination, rules, report);
+        first.into_iter().chain(others).collect()
     }
 
     fn build_access_log(

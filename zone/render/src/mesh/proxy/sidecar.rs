@@ -3,6 +3,7 @@
 mod outbounds;
 mod renderer;
 mod shared;
+mod telemetry;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -28,7 +29,8 @@ use crate::mesh::outbound::dns_table::{self, Records};
 use crate::mesh::outbound::passthrough;
 use crate::mesh::proxy::outbound;
 use crate::mesh::proxy::outbound_cache::OutboundCache;
-use crate::policy::tracing;
+use crate::patch;
+use crate::policy::collector;
 use crate::resource::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::identity::ProxyIdentity;
 use crate::tls::secret;
@@ -36,6 +38,7 @@ use crate::tls::secret;
 use outbounds::RenderedOutbounds;
 pub use renderer::SidecarRenderer;
 pub(crate) use shared::SharedSidecarState;
+pub(super) use telemetry::SidecarTelemetry;
 
 /// Renders the complete configuration of a sidecar: a listener and a workload cluster per inbound,
 /// a listener and destination clusters per outbound, and the secrets that they reference.
@@ -76,11 +79,9 @@ impl OwnResources {
         let mut snapshot = XdsSnapshot::new();
         let key = outbound::dataplane_key(view);
         let tracer = Tracer::for_sidecar(view);
-        add_inbounds(view, tracer, &key, &mut snapshot, &mut report);
+        let telemetry = SidecarTelemetry::new(view, features, &mut report);
+        add_inbounds(view, (tracer, &telemetry), &key, &mut snapshot, &mut report);
         check_host(view, features, &key, &mut report);
-        if let Some(mode) = dns_mode(view, features) {
-            snapshot.insert(TypeUrl::Listener, dns_table::build(mode, records));
-        }
         if let Some(redirection) = view.proxy.transparent_proxying() {
             passthrough::add_listeners(view, redirection, features, &mut snapshot);
         }
@@ -88,6 +89,12 @@ impl OwnResources {
             .and_then(|tracer| tracing_cluster(view, tracer, (&snapshot, outbounds), &mut report))
         {
             snapshot.insert(TypeUrl::Cluster, resource);
+        }
+        telemetry.add_resources(view, (&mut snapshot, outbounds), &mut report);
+        patch::sidecar::patch_own(&mut snapshot, &telemetry.patches, &mut report);
+        // Not patched, because all sidecars of the mesh share the table.
+        if let Some(mode) = dns_mode(view, features) {
+            snapshot.insert(TypeUrl::Listener, dns_table::build(mode, records));
         }
         let mut secrets = referenced_secrets(&snapshot);
         secrets.extend(outbounds.dependencies(TypeUrl::Secret).cloned());
@@ -152,7 +159,7 @@ fn remove_own_addresses(view: &SidecarView, snapshot: &mut XdsSnapshot) {
 
 fn add_inbounds(
     view: &SidecarView,
-    tracer: Option<Tracer<'_>>,
+    (tracer, telemetry): (Option<Tracer<'_>>, &SidecarTelemetry<'_>),
     key: &ResourceKey,
     snapshot: &mut XdsSnapshot,
     report: &mut Diagnostics,
@@ -167,7 +174,8 @@ fn add_inbounds(
             mtls_mode: MtlsMode::for_mesh(&view.mesh.spec),
             permission: policy::for_inbound(view.policies(), inbound.tags),
         };
-        let rules = rules::rules(view, tracer, inbound, report);
+        let mut rules = rules::rules(view, tracer, inbound, report);
+        telemetry.apply_to_inbound(view, inbound, &mut rules, report);
         snapshot.insert(TypeUrl::Cluster, cluster::build(inbound));
         snapshot.insert(
             TypeUrl::Listener,
@@ -193,13 +201,13 @@ fn tracing_cluster(
             report.error(location, "tracing.backends", reason);
             None
         }
-        Ok(collector) => {
+        Ok(node) => {
             let listeners = snapshot.of_type(TypeUrl::Listener);
             let is_referenced = listeners
                 .flat_map(|listener| &listener.clusters)
                 .chain(outbounds.dependencies(TypeUrl::Cluster))
                 .any(|referenced| **referenced == *name);
-            is_referenced.then(|| XdsResource::new(name.as_str(), &tracing::cluster(&collector)))
+            is_referenced.then(|| collector::render(&node))
         }
     }
 }

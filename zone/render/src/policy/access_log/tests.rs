@@ -1,6 +1,5 @@
 //! Tests for policies §6.5 and §6.6.
 
-use prost::Message as _;
 use prost_types::value::Kind;
 use prost_types::{Struct, Value};
 

@@ -42,7 +42,8 @@ fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing, String> {
 }
 
 fn cluster(backend: &TracingBackend) -> Result<Cluster, String> {
-    translate(backend, "default", "").map(|(_, collector)| crate::policy::collector::cluster(&collector))
+    translate(backend, "default", "")
+        .map(|(_, collector)| crate::policy::collector::cluster(&collector))
 }
 
 fn json<M: prost::Message + prost::Name>(message: &M) -> serde_json::Value {

@@ -55,7 +55,7 @@ fn translate_operator(operator: &Operator<'_>, origin: &LogOrigin<'_>) -> Result
 }
 
 /// Returns the value of a `KUMA_*` placeholder, or `None` for any other name.
-fn placeholder(name: &str, origin: &LogOrigin<'_>) -> Option<String> {
+pub(in crate::policy) fn placeholder(name: &str, origin: &LogOrigin<'_>) -> Option<String> {
     Some(match name {
         "KUMA_SOURCE_ADDRESS" => match origin.address.parse() {
             Ok(IpAddr::V6(address)) => format!("[{address}]:0"),

@@ -13,7 +13,9 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_resource::kinds::TrafficLog;
+use torii_resource::meta::label;
 use torii_resource::targetref::{MatchedPolicies, ResourceIdentity};
+use torii_translate::policy::mesh_access_log;
 use torii_vip::ActiveVipCidrs;
 
 use super::outbounds::IncrementalOutbounds;
@@ -36,12 +38,21 @@ pub(crate) struct SharedSidecarState {
 /// The paths of the log pipe and the trust store.
 type AgentPaths = [Option<Arc<str>>; 2];
 
-/// The ID and encoded spec of a proxy that is reduced to what a rendering reads, and whether its
-/// host has IPv6.
-type InputKey = (ProxyId, Vec<u8>, bool);
+/// The ID, encoded spec and workload labels of a proxy that is reduced to what a rendering reads,
+/// and whether its host has IPv6.
+type InputKey = (ProxyId, Vec<u8>, [Option<String>; 2], bool);
+
+/// The labels that identify a proxy's workload in its spans.
+const WORKLOAD_LABELS: [&str; 2] = [label::NAMESPACE, label::WORKLOAD];
 
 fn input_key(proxy: &SidecarProxy, features: &DataplaneFeatures) -> InputKey {
-    (proxy.id.clone(), proxy.spec.encode_to_vec(), features.ipv6)
+    let labels = WORKLOAD_LABELS.map(|key| proxy.identity.labels.get(key).map(str::to_owned));
+    (
+        proxy.id.clone(),
+        proxy.spec.encode_to_vec(),
+        labels,
+        features.ipv6,
+    )
 }
 
 impl SharedSidecarState {
@@ -55,7 +66,9 @@ impl SharedSidecarState {
         let mut view = view.clone();
         let mut logs = (view.outbound.iter()).flat_map(|client| client.policies::<TrafficLog>());
         // Declared outbounds are reported by Dataplane, and access logs contain the proxy's address.
-        let is_shared = view.proxy.outbounds().is_empty() && logs.next().is_none();
+        let is_shared = view.proxy.outbounds().is_empty()
+            && logs.next().is_none()
+            && !mesh_access_log::logs_outbounds(&view.matched);
         drop(logs);
         if is_shared {
             view.proxy = Arc::new(replica_template(&view.proxy));
@@ -132,7 +145,10 @@ fn replica_template(proxy: &SidecarProxy) -> SidecarProxy {
         inbound: inbounds.collect(),
         ..own
     };
-    unnamed(proxy, networking)
+    let mut template = unnamed(proxy, networking);
+    let labels = WORKLOAD_LABELS.map(|key| Some((key, proxy.identity.labels.get(key)?)));
+    template.identity.labels = labels.into_iter().flatten().collect();
+    template
 }
 
 fn unnamed(proxy: &SidecarProxy, networking: Networking) -> SidecarProxy {

@@ -1,0 +1,103 @@
+//! Applies a gateway's MeshAccessLogs, MeshTraces and MeshMetrics to one of its proxies
+//! (targetref §4.7-§4.9).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_ir::{self as ir, Diagnostics, DownstreamTls, Traffic};
+use torii_mesh::{GatewayGroupView, OtlpBackends};
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::{MeshAccessLog, MeshMetric, MeshTrace};
+use torii_resource::targetref::{Destination, MatchedPolicies};
+
+use crate::kuma::listener;
+use crate::policy::mesh_trace::ProxyTracing;
+use crate::policy::telemetry::TelemetryProxy;
+use crate::policy::{mesh_access_log, mesh_metric};
+
+const KINDS: [&str; 3] = [
+    MeshAccessLog::DESCRIPTOR.name,
+    MeshTrace::DESCRIPTOR.name,
+    MeshMetric::DESCRIPTOR.name,
+];
+
+/// The telemetry policies of a gateway group.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct GatewayTelemetry {
+    pub(super) zone: Arc<str>,
+    pub(super) backends: OtlpBackends,
+    /// The policies that select any listener.
+    matched: MatchedPolicies,
+    /// Whether each filter chain serves HTTP, and its policies, by the field of its source.
+    chains: BTreeMap<String, (bool, MatchedPolicies)>,
+}
+
+impl GatewayTelemetry {
+    pub(super) fn new(view: &GatewayGroupView, listeners: &[ir::Listener]) -> Self {
+        let matched = view.matched.filter(|policy| KINDS.contains(&policy.kind));
+        let mut chains = BTreeMap::new();
+        for port in listeners.iter().filter(|_| !matched.is_empty()) {
+            for chain in &port.chains {
+                // Without SNI, all listeners of the port share the chain and therefore its logs.
+                let has_sni = matches!(
+                    chain.tls,
+                    DownstreamTls::Passthrough | DownstreamTls::Terminate(_)
+                );
+                let own = view.listeners.iter().filter(|own| {
+                    own.spec.port == port.port
+                        && (!has_sni
+                            || listener::source(&chain.source.resource, own) == chain.source)
+                });
+                let logs = own.flat_map(|own| own.policies.matched.of_kind::<MeshAccessLog>());
+                let logs = matched.filter(|policy| logs.clone().any(|log| log.key == policy.key));
+                let is_http = matches!(chain.traffic, Traffic::Http { .. });
+                chains.insert(chain.source.field.to_string(), (is_http, logs));
+            }
+        }
+        Self {
+            zone: view.upstreams.zone.clone(),
+            backends: view.otlp_backends.clone(),
+            matched,
+            chains,
+        }
+    }
+
+    /// Adds the logs, the collectors and the metrics ports to `node`. A MeshTrace replaces the
+    /// tracing of a TrafficTrace (targetref §2.9).
+    pub(super) fn apply(
+        &self,
+        proxy: &TelemetryProxy<'_>,
+        node: &mut ir::Proxy,
+        report: &mut Diagnostics,
+    ) {
+        for (field, (is_http, matched)) in &self.chains {
+            let any = (Destination::Any, "*");
+            let mut logs =
+                mesh_access_log::outbound(proxy, matched, any, is_http.then_some(&[]), report);
+            logs.extend(mesh_access_log::inbound(proxy, matched, *is_http, report));
+            if !logs.is_empty() {
+                node.chain_logs.insert(field.clone(), logs);
+            }
+        }
+        for collector in mesh_access_log::collectors(proxy, &self.matched) {
+            let mut used = node
+                .chain_logs
+                .values()
+                .flatten()
+                .filter_map(ir::AccessLog::cluster);
+            if used.any(|cluster| *cluster == collector.cluster)
+                && node
+                    .collectors
+                    .iter()
+                    .all(|other| other.cluster != collector.cluster)
+            {
+                node.collectors.push(collector);
+            }
+        }
+        if let Some(tracing) = ProxyTracing::new(proxy, &self.matched, report) {
+            node.tracing = Some(tracing.for_gateway());
+            node.collectors.push(tracing.collector);
+        }
+        node.metrics = mesh_metric::listeners(proxy, &self.matched, &[], report);
+    }
+}
