@@ -180,6 +180,10 @@ pub fn compute(
             set(label::ENV, ENV_UNIVERSAL);
         }
     }
+    // A MeshMultiZoneService selects by this label, which the copies in other zones always have.
+    if kind.descriptor.name == "MeshService" && !user_labels.contains_key(label::DISPLAY_NAME) {
+        set(label::DISPLAY_NAME, &key.name);
+    }
     for (label, value) in spec_labels {
         set(label, &value);
     }

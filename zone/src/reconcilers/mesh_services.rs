@@ -226,6 +226,9 @@ fn plan_service(
     let Some(mut desired) = generated.or_else(|| stored.cloned()) else {
         return plan;
     };
+    // A service that was restored, or written by an older version, lacks the label.
+    let name = desired.display_name().to_owned();
+    desired.labels.insert(label::DISPLAY_NAME, name);
     let parse = |spec: &[u8]| serde_json::from_slice::<Map<String, Value>>(spec).ok();
     if let (Ok(spec), Some(mut fields)) = (MeshService::decode(&desired.spec), parse(&desired.spec))
     {

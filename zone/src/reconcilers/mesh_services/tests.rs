@@ -224,3 +224,15 @@ async fn dataplane_change_affects_only_its_services() {
     }
     fixture.zone.shutdown().await;
 }
+
+#[tokio::test]
+async fn written_service_replaces_generated_one() {
+    let fixture = Fixture::new("Exclusive").await;
+    fixture.dataplane("shop-1", "shop", "port: 80").await;
+    let service = "{type: MeshService, name: shop, labels: {kuma.io/origin: zone}, spec: {ports: [{port: 1}]}}";
+    fixture.write(service).await;
+    assert_eq!(fixture.spec("shop")["ports"][0]["port"], 1);
+    fixture.delete(&key("shop")).await;
+    assert_eq!(fixture.spec("shop")["ports"][0]["port"], 80);
+    fixture.zone.shutdown().await;
+}

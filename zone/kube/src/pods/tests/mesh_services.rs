@@ -77,3 +77,25 @@ fn dataplane_has_pod_labels_and_named_inbounds() {
         ["http", "metrics"]
     );
 }
+
+#[test]
+fn annotation_lists_reachable_backends() {
+    let annotated = |backends: &str| {
+        pod(|pod| {
+            let annotations = &mut pod["metadata"]["annotations"];
+            annotations["kuma.io/transparent-proxying"] = "enabled".into();
+            annotations["kuma.io/transparent-proxying-inbound-port"] = "15006".into();
+            annotations["kuma.io/transparent-proxying-outbound-port"] = "15001".into();
+            annotations["kuma.io/reachable-backends"] = backends.into();
+        })
+    };
+    let pod = annotated("refs:\n- {kind: MeshService, name: db, namespace: data, port: 5432}");
+    assert_eq!(
+        networking(&pod, &[])["transparentProxying"]["reachableBackends"]["refs"],
+        json!([{ "kind": "MeshService", "name": "db", "namespace": "data", "port": 5432 }])
+    );
+    assert!(matches!(
+        role_of(&annotated("db"), &[]),
+        PodRole::Invalid(_)
+    ));
+}

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use torii_api_types::status::Status;
 use torii_client::ProblemDetails;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
-use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
+use torii_resource::{Descriptor, Kind as _, KindEntry, ResourceKey, Scope, registry};
 
 use super::ObjectId;
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
@@ -105,7 +105,8 @@ impl Entry {
 
     /// Returns `true` if resources of this kind affect proxy configuration.
     fn is_servable(&self) -> bool {
-        self.kind.scope == Scope::Mesh && !self.kind.is_opaque() && !self.is_secret()
+        registry::by_name(self.kind.name).is_some_and(KindEntry::is_opaque_policy)
+            || self.kind.scope == Scope::Mesh && !self.kind.is_opaque() && !self.is_secret()
     }
 
     /// Returns `true` if the last reported `Served` condition was true.
