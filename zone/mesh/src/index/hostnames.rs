@@ -2,6 +2,7 @@
 //!
 //! VIPs are allocated elsewhere. A hostname does not resolve until it has one.
 
+mod allocated;
 mod generated;
 mod invalidation;
 
@@ -19,13 +20,12 @@ use torii_vip::{
     VipAllocator, VipLeases, service_lease_name, validation,
 };
 
-use crate::catalog::is_generated_name;
 use crate::index::mesh::MeshIndex;
-use crate::index::reachability::Reachability;
 use crate::index::tables::{CrossMeshContext, Tables};
 use crate::model::RemoteService;
-use crate::view::{MissingSecretPolicy, VipOutbound, VipOutbounds, VipTarget};
+use crate::view::{MissingSecretPolicy, VipOutbound, VipTarget};
 
+pub(super) use allocated::AllocatedHostnames;
 use generated::GeneratedHostnames;
 pub(super) use invalidation::HostnameChanges;
 use invalidation::{HostnameGroup, HostnameVariants};
@@ -357,135 +357,6 @@ fn sources_and_leases<'a>(
     }
     sources.add_removed_tag_hostnames(&leases);
     (sources, leases)
-}
-
-/// The hostnames of one mesh that have a VIP.
-#[derive(Debug, Default)]
-pub(super) struct AllocatedHostnames {
-    all: VipOutbounds,
-    /// Those of `all` that route to service tags.
-    of_tags: VipOutbounds,
-    /// The others, which route to MeshServices, MeshExternalServices and MeshMultiZoneServices.
-    of_backends: VipOutbounds,
-    /// Pairs of a service and a hostname that routes to it.
-    by_service: BTreeSet<(Arc<str>, Arc<str>)>,
-    /// Hostnames that route to cross-mesh gateways.
-    cross_mesh: BTreeSet<Arc<str>>,
-}
-
-impl AllocatedHostnames {
-    /// Returns the hostnames that the proxy's application may resolve.
-    pub(super) fn reachable(&self, reachable: &Reachability) -> VipOutbounds {
-        let mut hostnames = match (reachable.tag_hostnames, reachable.backends) {
-            (true, true) => self.all.clone(),
-            (true, false) => self.of_tags.clone(),
-            (false, true) => self.of_backends.clone(),
-            (false, false) => VipOutbounds::new(),
-        };
-        let services = &reachable.listed;
-        let names: BTreeSet<&Arc<str>> = services
-            .iter()
-            .flat_map(|service| self.hostnames_of(service))
-            .collect();
-        let filtered = names.into_iter().filter_map(|name| {
-            let outbound = self.all.get(name)?;
-            let is_allowed = |target: &VipTarget| {
-                let destination = target.service_and_mesh();
-                destination.is_some_and(|(service, _)| services.contains(service))
-            };
-            if outbound.ports.iter().all(|(_, target)| is_allowed(target)) {
-                return Some((name.clone(), outbound.clone()));
-            }
-            let mut subset = VipOutbound::clone(outbound);
-            subset.ports.retain(|(_, target)| is_allowed(target));
-            Some((name.clone(), Arc::new(subset)))
-        });
-        hostnames.extend(filtered);
-        hostnames
-    }
-
-    /// Returns the hostnames that route to cross-mesh gateways.
-    pub(super) fn cross_mesh(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.cross_mesh.iter()
-    }
-
-    fn hostnames_of(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
-        let first = (Arc::from(service), Arc::from(""));
-        let names = self.by_service.range(first..);
-        let names = names.take_while(move |(other, _)| **other == *service);
-        names.map(|(_, name)| name)
-    }
-
-    /// Replaces all hostnames, or only those in `scope`. Returns the services whose hostnames
-    /// changed. Unchanged entries keep their `Arc`.
-    fn replace(
-        &mut self,
-        now: impl Iterator<Item = (Arc<str>, VipOutbound)>,
-        scope: Option<&BTreeSet<Arc<str>>>,
-    ) -> BTreeSet<Arc<str>> {
-        let mut removed: BTreeSet<Arc<str>> = match scope {
-            Some(scope) => scope.clone(),
-            None => self
-                .all
-                .keys()
-                .filter(|name| !name.contains('/'))
-                .cloned()
-                .collect(),
-        };
-        let mut services = BTreeSet::new();
-        for (name, outbound) in
-            now.filter(|(name, _)| scope.is_none_or(|scope| scope.contains(name)))
-        {
-            removed.remove(&name);
-            if self
-                .all
-                .get(&name)
-                .is_none_or(|current| **current != outbound)
-            {
-                self.put(name, Some(outbound), &mut services);
-            }
-        }
-        for name in removed {
-            self.put(name, None, &mut services);
-        }
-        services
-    }
-
-    fn put(
-        &mut self,
-        name: Arc<str>,
-        outbound: Option<VipOutbound>,
-        services: &mut BTreeSet<Arc<str>>,
-    ) {
-        let before = self.all.remove(&name);
-        self.of_tags.remove(&name);
-        self.of_backends.remove(&name);
-        self.cross_mesh.remove(&name);
-        for (service, _) in before.iter().flat_map(|before| before.target_services()) {
-            let service = Arc::from(service);
-            self.by_service
-                .remove(&(Arc::clone(&service), name.clone()));
-            services.insert(service);
-        }
-        let Some(outbound) = outbound else { return };
-        for (service, _) in outbound.target_services() {
-            let service = Arc::from(service);
-            self.by_service.insert((Arc::clone(&service), name.clone()));
-            services.insert(service);
-        }
-        if outbound.target_services().any(|(_, mesh)| mesh.is_some()) {
-            self.cross_mesh.insert(name.clone());
-        }
-        let outbound = Arc::new(outbound);
-        let is_backend = outbound
-            .target_services()
-            .any(|(service, _)| is_generated_name(service));
-        match is_backend {
-            true => self.of_backends.insert(name.clone(), outbound.clone()),
-            false => self.of_tags.insert(name.clone(), outbound.clone()),
-        };
-        self.all.insert(name, outbound);
-    }
 }
 
 /// Collects the hostname sources of all meshes. If `scope` is set, only its services are included.

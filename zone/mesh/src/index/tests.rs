@@ -1,6 +1,7 @@
 mod dependencies;
 mod gateways;
 mod hostnames;
+mod service_hostnames;
 mod target_refs;
 mod tunnel;
 
