@@ -107,6 +107,14 @@ pub fn hashed(mesh: &str, name: &str, extra: &[&str]) -> String {
     format!("{}-{digest}", truncate(name))
 }
 
+/// Returns whether a resource with this display name can be stored as `stored`: under that name or
+/// a [`hashed`] one.
+pub fn is_stored_name(stored: &str, display_name: &str) -> bool {
+    stored.strip_prefix(display_name).is_some_and(|suffix| {
+        suffix.is_empty() || suffix.starts_with('-') && suffix.len() == HASH_SUFFIX_BYTES
+    })
+}
+
 /// Truncates to 236 bytes like Kuma, but at a character boundary, because names on the wire must be
 /// valid UTF-8.
 fn truncate(name: &str) -> &str {

@@ -268,3 +268,30 @@ fn url_is_parsed_like_typical_client() {
         assert!(GatewayRequest::get(invalid_url).is_err(), "{invalid_url}");
     }
 }
+
+#[test]
+fn mesh_http_route_is_explained_with_its_order() {
+    let route = |name: &str, condition: &str| {
+        format!(
+            "{{type: MeshHTTPRoute, name: {name}, spec: {{targetRef: {{kind: MeshGateway, name: edge}}, to: [{{targetRef: \
+             {{kind: Mesh}}, rules: [{{matches: [{{headers: [{condition}]}}], default: {{backendRefs: [{{kind: MeshService, \
+             name: blue}}]}}}}]}}]}}}}"
+        )
+    };
+    let first = route("a", "{type: Prefix, name: x-a, value: can}");
+    let second = route("b", "{type: Present, name: x-a}");
+    let resources = [RESOURCES, &second, &first].join("\n---\n");
+    let step =
+        |value| explain_url_with(&resources, "http://b.com:8080/api", &[("x-a", value)]).route;
+
+    let both = step("canary");
+    assert_eq!(both.chosen.unwrap().route, "MeshHTTPRoute default/a");
+    assert!(
+        both.others[0].reason.ends_with("the first by name"),
+        "{:?}",
+        both.others
+    );
+    let other = step("stable");
+    assert_eq!(other.chosen.unwrap().route, "MeshHTTPRoute default/b");
+    assert_eq!(other.others[0].reason, "header x-a does not start with can");
+}

@@ -13,7 +13,8 @@ use torii_api::{AdmissionHooks, PlannedWrite, Problem, ProjectedState};
 use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{
-    ExternalService, Mesh, MeshExternalService, MeshGateway, MeshGatewayRoute, Secret,
+    ExternalService, Mesh, MeshExternalService, MeshGateway, MeshGatewayRoute, MeshHTTPRoute,
+    Secret,
 };
 use torii_resource::{Kind, Resource, ResourceKey, Stamp};
 use torii_store::{Batch, Change, Op, View};
@@ -87,7 +88,7 @@ pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChang
         } else if is_kind::<MeshGateway>(kind) || is_external(kind) {
             meshes.insert(&key.mesh);
             versions.insert(key.clone(), version_to_keep(view, change));
-        } else if is_kind::<MeshGatewayRoute>(kind) {
+        } else if is_kind::<MeshGatewayRoute>(kind) || kind == MeshHTTPRoute::DESCRIPTOR.name {
             versions.insert(key.clone(), version_to_keep(view, change));
         }
     }

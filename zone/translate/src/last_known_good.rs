@@ -16,7 +16,7 @@ use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::mesh_ca::{self, CaDataSource};
-use torii_resource::{Kind as _, Resource, kinds};
+use torii_resource::{JsonKind as _, Kind as _, Resource, kinds};
 
 use crate::kuma::certificate;
 use crate::kuma::route::is_valid;
@@ -29,6 +29,9 @@ pub fn is_needed(previous: &Resource, current: &Resource) -> bool {
     match current.key.kind.as_str() {
         kind if kind == kinds::MeshGatewayRoute::DESCRIPTOR.name => {
             needs_previous_route(previous, current)
+        }
+        kind if kind == kinds::MeshHTTPRoute::DESCRIPTOR.name => {
+            needs_previous_rules(previous, current)
         }
         kind if kind == kinds::MeshGateway::DESCRIPTOR.name => {
             needs_previous_certificate(previous, current)
@@ -54,6 +57,22 @@ fn needs_previous_route(previous: &Resource, current: &Resource) -> bool {
     };
     // The old rules must not be served for selectors or hostnames that they were not written for.
     current.selectors == previous.selectors && new.hostnames == old.hostnames && is_valid(&previous)
+}
+
+/// Returns whether a MeshHTTPRoute with an invalid rule falls back to its previous version as a
+/// whole.
+fn needs_previous_rules(previous: &Resource, current: &Resource) -> bool {
+    let decode = |route: &Resource| kinds::MeshHTTPRoute::decode(&route.spec).ok();
+    let Some(new) = decode(current).filter(|new| !new.check().is_empty()) else {
+        return false;
+    };
+    // The old rules must not be served for proxies, services or hostnames that they were not written
+    // for.
+    decode(previous).is_some_and(|old| {
+        let [old_items, new_items] =
+            [&old, &new].map(|spec| spec.to.iter().map(|to| (&to.target_ref, &to.hostnames)));
+        old.target_ref == new.target_ref && old_items.eq(new_items) && old.check().is_empty()
+    })
 }
 
 /// Returns whether an inline listener certificate is invalid and the previous one at the same

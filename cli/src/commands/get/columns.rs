@@ -122,6 +122,15 @@ fn columns(kind: &str) -> &'static [Column] {
                 ]
             }
         }
+        "MeshHTTPRoute" | "MeshTCPRoute" => {
+            &const {
+                [
+                    column("TARGET", route_target),
+                    column("TO", route_destinations),
+                    column("RULES", route_rules),
+                ]
+            }
+        }
         "ExternalService" => {
             &const {
                 [
@@ -297,6 +306,40 @@ fn hosts(route: &Value) -> String {
 fn rules(route: &Value) -> String {
     let count = |protocol: &str| items(&route["conf"][protocol]["rules"]).count();
     (count("http") + count("tcp")).to_string()
+}
+
+/// Returns the kind and name of a route's top-level reference.
+fn route_target(route: &Value) -> String {
+    let target = &route["spec"]["targetRef"];
+    let kind = target["kind"].as_str().unwrap_or("Mesh");
+    match target["name"].as_str() {
+        Some(name) => format!("{kind}/{name}"),
+        None => kind.to_owned(),
+    }
+}
+
+/// Returns the hostnames or services that a route has rules for.
+fn route_destinations(route: &Value) -> String {
+    let all = items(&route["spec"]["to"]).flat_map(|item| {
+        let hostnames: Vec<String> = items(&item["hostnames"]).map(text).collect();
+        let target = &item["targetRef"];
+        let other = match (target["name"].as_str(), target["kind"].as_str()) {
+            (Some(name), _) => name,
+            (None, Some("Mesh") | None) => "*",
+            (None, Some(kind)) => kind,
+        };
+        if hostnames.is_empty() {
+            vec![other.to_owned()]
+        } else {
+            hostnames
+        }
+    });
+    abbreviate(all.collect())
+}
+
+fn route_rules(route: &Value) -> String {
+    let rules = items(&route["spec"]["to"]).flat_map(|item| items(&item["rules"]));
+    rules.count().to_string()
 }
 
 fn services(dataplane: &Value) -> String {

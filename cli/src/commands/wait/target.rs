@@ -8,7 +8,7 @@ use torii_api_types::status::{
 };
 use torii_client::DocumentOutcome;
 use torii_resource::duration::DurationArg;
-use torii_resource::kinds::{Mesh, MeshGatewayRoute};
+use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, ResourceKey};
 
 use super::Baseline;
@@ -208,9 +208,7 @@ impl WaitTarget {
                 && (scope.needs_gateway() || scope.key().kind.as_str() == Mesh::DESCRIPTOR.name)
         });
         // Whoever writes a gateway together with its routes may be replacing the earlier routes.
-        let is_route =
-            |scope: &ResourceScope| scope.key().kind.as_str() == MeshGatewayRoute::DESCRIPTOR.name;
-        let replaces_routes = self.written().any(is_route);
+        let replaces_routes = self.written().any(ResourceScope::is_gateway_route);
         status.problems.iter().filter_map(move |problem| {
             let is_new = !existing.contains(&identity(problem));
             let mut written = self.written();

@@ -4,14 +4,18 @@
 use std::sync::Arc;
 
 use prost::Message;
+use serde::Deserialize;
 
 use torii_proto::kuma::mesh::v1alpha1::Selector;
 use torii_resource::format::ParsedResource;
-use torii_resource::kinds::{Mesh, MeshGateway, MeshGatewayRoute, Secret};
+use torii_resource::kinds::{
+    Mesh, MeshGateway, MeshGatewayRoute, MeshHTTPRoute, MeshTCPRoute, Secret,
+};
 use torii_resource::meta::label;
 use torii_resource::policy::{AnyPolicy, AttachmentPoint};
 use torii_resource::tags::{Tags, match_rank};
-use torii_resource::{Kind as _, Resource, ResourceKey, Stamp, registry};
+use torii_resource::targetref::{TargetKind, TargetRef};
+use torii_resource::{JsonKind as _, Kind as _, Resource, ResourceKey, Stamp, name, registry};
 
 use super::{
     ProblemCategory, ProxyState, ReportedListener, ReportedProblem, ReportedProxy,
@@ -33,6 +37,8 @@ pub struct ResourceScope {
 enum SelectionRule {
     Gateway(Vec<Selector>),
     Route(Vec<Selector>),
+    /// A MeshHTTPRoute or MeshTCPRoute, with its reference to a MeshGateway.
+    GatewayRoute(Box<TargetRef>),
     Secret,
     Policy(Arc<dyn AnyPolicy>),
     /// All proxies of the mesh.
@@ -49,7 +55,26 @@ struct Selectors {
     selectors: Vec<Selector>,
 }
 
+/// Returns the top-level reference of a route that is in effect, if it is to a MeshGateway.
+fn gateway_target(route: &Resource) -> Option<TargetRef> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Top {
+        target_ref: TargetRef,
+    }
+    let target = serde_json::from_slice::<Top>(&route.spec).ok()?.target_ref;
+    let is_shadow = route.label(label::EFFECT) == Some("shadow");
+    (target.kind == TargetKind::MeshGateway && !is_shadow).then_some(target)
+}
+
 impl ResourceScope {
+    /// The kinds whose resources can be routes of a builtin gateway.
+    pub const ROUTE_KINDS: [&str; 3] = [
+        MeshGatewayRoute::DESCRIPTOR.name,
+        MeshHTTPRoute::DESCRIPTOR.name,
+        MeshTCPRoute::DESCRIPTOR.name,
+    ];
+
     /// Creates the scope of a resource.
     pub fn new(resource: &Resource) -> Self {
         let key = &resource.key;
@@ -60,6 +85,10 @@ impl ResourceScope {
         let rule = match key.kind.as_str() {
             kind if kind == MeshGateway::DESCRIPTOR.name => SelectionRule::Gateway(selectors()),
             kind if kind == MeshGatewayRoute::DESCRIPTOR.name => SelectionRule::Route(selectors()),
+            kind if Self::ROUTE_KINDS.contains(&kind) => gateway_target(resource)
+                .map_or(SelectionRule::Unknown, |target| {
+                    SelectionRule::GatewayRoute(Box::new(target))
+                }),
             kind if kind == Secret::DESCRIPTOR.name => SelectionRule::Secret,
             kind if kind == Mesh::DESCRIPTOR.name => SelectionRule::Mesh,
             kind => registry::by_name(kind)
@@ -102,9 +131,14 @@ impl ResourceScope {
 
     /// Returns whether the resource is a MeshGateway or route, which some gateway must serve.
     pub fn needs_gateway(&self) -> bool {
+        self.is_gateway_route() || matches!(self.rule, SelectionRule::Gateway(_))
+    }
+
+    /// Returns whether the resource is a route for builtin gateways.
+    pub fn is_gateway_route(&self) -> bool {
         matches!(
             self.rule,
-            SelectionRule::Gateway(_) | SelectionRule::Route(_)
+            SelectionRule::Route(_) | SelectionRule::GatewayRoute(_)
         )
     }
 
@@ -120,7 +154,7 @@ impl ResourceScope {
                 gateway.name == self.key.name
                     || self.zone.is_some() && proxy.tags.iter().any(|tags| matches(selectors, tags))
             }),
-            SelectionRule::Route(_) | SelectionRule::Secret => {
+            SelectionRule::Route(_) | SelectionRule::GatewayRoute(_) | SelectionRule::Secret => {
                 self.listeners(proxy).next().is_some()
             }
             SelectionRule::Policy(policy) if proxy.r#type == ReportedProxyType::BuiltinGateway => {
@@ -177,7 +211,7 @@ impl ResourceScope {
         if kind == Mesh::DESCRIPTOR.name {
             return problem.field.is_empty() || problem.field.starts_with("mtls");
         }
-        if kind == MeshGatewayRoute::DESCRIPTOR.name {
+        if Self::ROUTE_KINDS.contains(&kind) {
             return false;
         }
         let name = name.split_once('/').map_or(name, |(_, name)| name);
@@ -216,6 +250,9 @@ impl ResourceScope {
             SelectionRule::Gateway(_) if selected == 0 => {
                 "no gateway serves it: start a builtin gateway with matching tags, or correct the selectors"
             }
+            SelectionRule::GatewayRoute(_) if selected == 0 => {
+                "no gateway serves it: start a gateway for this MeshGateway, or correct the name or tags"
+            }
             _ if selected == 0 => {
                 "no gateway serves it: start a gateway with a listener that has matching tags, or correct the selectors"
             }
@@ -229,7 +266,10 @@ impl ResourceScope {
             category: ProblemCategory::NoEffect,
             mesh: self.key.mesh.clone(),
             resource: self.title.clone(),
-            field: "selectors".to_owned(),
+            field: match self.rule {
+                SelectionRule::GatewayRoute(_) => "spec.targetRef".to_owned(),
+                _ => "selectors".to_owned(),
+            },
             reason: reason.to_owned(),
             ..ReportedProblem::default()
         })
@@ -243,9 +283,14 @@ impl ResourceScope {
         let listeners = proxy.gateway.iter().flat_map(|gateway| &gateway.listeners);
         listeners
             .enumerate()
-            .filter(|(_, listener)| match &self.rule {
+            .filter(move |(_, listener)| match &self.rule {
                 SelectionRule::Gateway(_) => true,
                 SelectionRule::Route(selectors) => matches(selectors, &listener.tags),
+                SelectionRule::GatewayRoute(target) => {
+                    let mut gateway = proxy.gateway.iter();
+                    gateway.any(|gateway| name::is_stored_name(&gateway.name, &target.name))
+                        && match_rank(&target.tags, &listener.tags).is_some()
+                }
                 SelectionRule::Secret => listener.secrets.contains(&self.key.name),
                 SelectionRule::Policy(_) | SelectionRule::Mesh | SelectionRule::Unknown => false,
             })

@@ -1,8 +1,8 @@
 //! The parts of the status evaluation that both control planes share: the resources that gateways
 //! must serve, settings without effect, and the metric.
 
-use torii_api_types::status::{ProblemCategory, ReportedProblem, Severity, Status};
-use torii_resource::kinds::{MeshGateway, MeshGatewayRoute, ProxyTemplate};
+use torii_api_types::status::{ProblemCategory, ReportedProblem, ResourceScope, Severity, Status};
+use torii_resource::kinds::{MeshGateway, ProxyTemplate};
 use torii_resource::{Kind as _, Resource, registry};
 use torii_store::View;
 
@@ -11,13 +11,12 @@ pub const METRIC: &str = "torii_problems";
 /// Help text of [`METRIC`].
 pub const METRIC_HELP: &str = "Problems in `torii status`, by severity (error, warning) and category (configuration, noEffect, endpoints, traffic, proxy, controlPlane).";
 
-/// Returns the resources that have no effect unless a gateway serves them.
+/// Returns the resources of the kinds that may have no effect unless a gateway serves them.
 pub fn gateway_resources(view: &View) -> impl Iterator<Item = &Resource> {
-    let kinds = [
-        MeshGateway::DESCRIPTOR.name,
-        MeshGatewayRoute::DESCRIPTOR.name,
-    ];
-    let resources = kinds.into_iter().flat_map(|kind| view.list(kind));
+    let kinds = [MeshGateway::DESCRIPTOR.name]
+        .into_iter()
+        .chain(ResourceScope::ROUTE_KINDS);
+    let resources = kinds.flat_map(|kind| view.list(kind));
     resources.map(|resource| &**resource)
 }
 

@@ -8,8 +8,8 @@ mod validate;
 
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::TargetRefKind;
 use crate::targetref::validate::warn_deprecated_target;
+use crate::targetref::{TargetKind, TargetRefKind};
 use crate::violation::Violations;
 
 pub use spec::{
@@ -60,6 +60,19 @@ impl HttpRouteRule {
         let mut violations = Violations::new();
         validate::validate_rule(path, self, is_gateway, &mut violations);
         strict::validate_rule(path, self, &mut violations);
+        violations
+    }
+}
+
+impl HttpRouteSpec {
+    /// Returns why rules of the route cannot be served.
+    pub fn check(&self) -> Violations {
+        let target = self.target_ref.as_ref();
+        let is_gateway = target.is_some_and(|target| target.kind == TargetKind::MeshGateway);
+        let mut violations = Violations::new();
+        for (path, rule) in strict::rules(self) {
+            violations.extend(rule.check(&path, is_gateway));
+        }
         violations
     }
 }

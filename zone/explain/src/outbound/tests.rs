@@ -296,3 +296,24 @@ fn cross_mesh_listener_denies_sidecar_that_its_permission_omits() {
         );
     }
 }
+
+#[test]
+fn mesh_http_route_selects_backend_or_redirects() {
+    let route = "{type: MeshHTTPRoute, name: r, spec: {to: [{targetRef: {kind: MeshService, name: my_backend}, rules: [
+      {matches: [{queryParams: [{type: Exact, name: far, value: '1'}]}], default: {backendRefs: [{kind: MeshService, name: far}]}},
+      {matches: [{path: {type: PathPrefix, value: /old}}], default: {filters: [{type: RequestRedirect,
+        requestRedirect: {statusCode: 308, path: {type: ReplacePrefixMatch, replacePrefixMatch: /new}}}]}}]}]}}";
+    let index = index(&[route]);
+    let explain = |path| explain_url(&index, "plain", &format!("http://localhost:33033{path}"));
+
+    let far = explain("/x?far=1");
+    assert_eq!(backends_of(&far)[0].service, "far");
+    let source = "MeshHTTPRoute default/r, spec.to[0].rules[0].matches[0]";
+    assert_eq!(far.route.as_deref(), Some(source));
+    assert_eq!(backends_of(&explain("/older"))[0].service, "my_backend");
+    let redirected = OutboundOutcome::Redirected {
+        status: 308,
+        location: "http://localhost:33033/new/a?far=1".to_owned(),
+    };
+    assert_eq!(explain("/x/../old/a?far=1").outcome, redirected);
+}

@@ -221,3 +221,21 @@ fn envoy_accepts_ingress_config() {
         assert_accepted(&envoy, label, &ingress(documents).0.resources);
     }
 }
+
+#[test]
+fn subsets_of_mesh_http_and_tcp_routes_have_server_names() {
+    let subset = "backendRefs: [{kind: MeshServiceSubset, name: backend, tags: {version: v2}}]";
+    let server_name = "backend{mesh=default,version=v2}";
+    let is_served = |documents: &[&str]| {
+        let listeners = resources_as_json(&ingress(documents).0.resources, TypeUrl::Listener);
+        Value::Object(listeners).to_string().contains(server_name)
+    };
+    assert!(!is_served(&[INGRESS, RESOURCES]));
+    for (kind, matches) in [("MeshHTTPRoute", "matches: [{}], "), ("MeshTCPRoute", "")] {
+        let route = format!(
+            "type: {kind}\nname: r\nspec: {{targetRef: {{kind: MeshGateway, name: elsewhere}}, to: [{{targetRef: {{kind: Mesh}}, \
+             rules: [{{{matches}default: {{{subset}}}}}]}}]}}\n"
+        );
+        assert!(is_served(&[INGRESS, RESOURCES, &route]), "{kind}");
+    }
+}

@@ -128,8 +128,22 @@ fn new_routes(before: &ir::Gateway, after: &ir::Gateway) -> Vec<String> {
     after.iter().map(|route| route.id.to_string()).collect()
 }
 
+fn policy_route(i: usize, service: &str) -> String {
+    let host = i % 2;
+    format!(
+        "type: MeshHTTPRoute\nname: r-{i}\nspec: {{targetRef: {{kind: MeshGateway, name: gw}}, to: [{{targetRef: {{kind: Mesh}}, \
+         hostnames: [h{host}.com], rules: [{{matches: [{{path: {{type: PathPrefix, value: /{i}}}}}], default: {{backendRefs: \
+         [{{kind: MeshService, name: {service}}}]}}}}]}}]}}\n"
+    )
+}
+
 #[test]
 fn change_replaces_only_its_own_nodes() {
+    assert_change_replaces_only_its_own_nodes("MeshGatewayRoute", route);
+    assert_change_replaces_only_its_own_nodes("MeshHTTPRoute", policy_route);
+}
+
+fn assert_change_replaces_only_its_own_nodes(kind: &str, route: fn(usize, &str) -> String) {
     let gateway = "type: Dataplane\nname: gw\nnetworking: {address: 10.0.0.1, gateway: {type: BUILTIN, tags: \
         {kuma.io/service: gw}}}\n---\ntype: MeshGateway\nname: gw\nselectors: [{match: {kuma.io/service: gw}}]\n\
         conf: {listeners: [{port: 80, protocol: HTTP}]}\n";
@@ -154,7 +168,7 @@ fn change_replaces_only_its_own_nodes() {
     let rerouted = apply(&route(7, "b"));
     assert_eq!(
         new_routes(&first, &rerouted),
-        ["MeshGatewayRoute/default/r-7/rule/0/match/0"]
+        [format!("{kind}/default/r-7/rule/0/match/0")]
     );
     let hosts = |gateway: &ir::Gateway| gateway.route_tables["gw:HTTP:80:*"].hosts.clone();
     let kept: Vec<_> = hosts(&first)

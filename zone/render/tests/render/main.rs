@@ -24,6 +24,7 @@ mod kuma_form;
 mod kuma_targetref;
 mod loop_guard;
 mod policies;
+mod policy_routes;
 mod properties;
 mod renderer;
 mod services;

@@ -10,6 +10,7 @@ mod network;
 mod on_demand;
 mod retries;
 mod services;
+mod sidecar_routes;
 
 const MTLS: &str = "mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}";
 

@@ -169,7 +169,7 @@ impl CachedVirtualHost {
         node.common_retry = has_routes
             .then(|| policies::common_retry(&self.policies, zone_failover))
             .flatten();
-        self.notes = find_notes(&self.host, context);
+        self.notes = find_notes(&self.host, host.listener.spec.port, context);
         true
     }
 
@@ -293,13 +293,13 @@ fn insert_sorted(routes: &mut Vec<Arc<ir::Route>>, added: Vec<ir::Route>) {
 }
 
 /// Returns warnings for shadowed matches and for the first redirect loop of each route resource.
-fn find_notes(host: &ir::VirtualHost, context: Context<'_>) -> Vec<Diagnostic> {
+fn find_notes(host: &ir::VirtualHost, port: u32, context: Context<'_>) -> Vec<Diagnostic> {
     let shadowed = ir::shadowed_routes(&host.domain, &host.routes);
     // A shadowed redirect never runs, so it cannot loop.
     let shadowed_ids: BTreeSet<_> = shadowed.iter().map(|(route, _)| &route.id).collect();
     let mut loops = BTreeMap::new();
     for route in &host.routes {
-        if redirect::is_loop(route, &host.domain, context.secure)
+        if redirect::is_loop(route, &host.domain, (context.secure, port))
             && !shadowed_ids.contains(&route.id)
         {
             loops.entry(&route.id.resource).or_insert(&**route);

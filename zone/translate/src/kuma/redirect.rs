@@ -2,7 +2,9 @@
 //! DO lines).
 
 use torii_ir::header::validate_text;
-use torii_ir::{self as ir, Action, PathMatch, PathRewrite, RedirectPort, RedirectStatus};
+use torii_ir::{
+    self as ir, Action, PathMatch, PathRewrite, RedirectPort, RedirectStatus, TieBreak,
+};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::Redirect as Spec;
 
 use crate::kuma::filter::FieldError;
@@ -64,10 +66,10 @@ fn port(spec: &Spec, secure: bool) -> RedirectPort {
 
 /// Returns whether a route of the virtual host `domain` redirects a request to its own URL.
 ///
-/// An explicit port never counts as a loop, because the listener's port may be mapped to a
-/// different external port. Neither does a match on headers: load balancers report the client's
-/// scheme in a header, which changes after the redirect.
-pub(crate) fn is_loop(route: &ir::Route, domain: &str, secure: bool) -> bool {
+/// The explicit port of a MeshGatewayRoute never counts as a loop, because the listener's `port` may
+/// be mapped to a different external port. Neither does a match on headers: load balancers report
+/// the client's scheme in a header, which changes after the redirect.
+pub(crate) fn is_loop(route: &ir::Route, domain: &str, (secure, port): (bool, u32)) -> bool {
     let Action::Redirect(redirect) = &route.rule.action else {
         return false;
     };
@@ -76,10 +78,14 @@ pub(crate) fn is_loop(route: &ir::Route, domain: &str, secure: bool) -> bool {
             .as_ref()
             .is_none_or(|value| value.eq_ignore_ascii_case(current))
     };
+    let keeps_port = match route.tie_break {
+        TieBreak::Age(_) => RedirectPort::FromRequest,
+        TieBreak::Policy { .. } => RedirectPort::Number(port),
+    };
     route.matcher.headers.is_empty()
         && is_kept(&redirect.scheme, listener_scheme(secure))
         && is_kept(&redirect.host, domain)
-        && redirect.port == RedirectPort::FromRequest
+        && redirect.port == keeps_port
         && match (&route.rewrite, &route.matcher.path) {
             (None, _) => true,
             (Some(PathRewrite::Full(replacement)), PathMatch::Exact(path))

@@ -59,15 +59,17 @@ impl GatewayRoutes {
             if let Some(rules) = state.http.as_mut().filter(|_| !has_same_services) {
                 rules.resolve_backends(upstreams);
             }
-            let mut policies = state.update(listener, view, report);
+            let mut changes = state.update(listener, view, report);
             if !has_same_listeners {
-                policies = state.policies.concat();
+                let all = state.policies.iter().flatten();
+                changes = all.map(|policy| (policy.clone(), true)).collect();
             }
-            changed.extend(
-                policies
-                    .into_iter()
-                    .map(|policy| (policy.key.clone(), policy)),
-            );
+            for (policy, is_added) in changes {
+                // A route can move between listeners. Its current version is the one to report.
+                if is_added || !changed.contains_key(&policy.key) {
+                    changed.insert(policy.key.clone(), policy);
+                }
+            }
         }
         for (key, policy) in changed {
             let mut found = Diagnostics::default();
@@ -97,14 +99,13 @@ impl GatewayRoutes {
 }
 
 impl ListenerState {
-    /// Updates the rules, and returns the versions of routes that were removed, followed by those
-    /// that were added.
+    /// Updates the rules, and returns the changed versions of routes as [`replace`] does.
     fn update(
         &mut self,
         listener: &ListenerView,
         view: &GatewayGroupView,
         report: &mut Diagnostics,
-    ) -> Vec<Arc<TargetRefPolicy>> {
+    ) -> Vec<(Arc<TargetRefPolicy>, bool)> {
         let http_hostname = hostname::normalize(&listener.spec.hostname);
         let http_hostname = http_hostname.filter(|_| is_http(listener));
         if self.http_hostname != http_hostname {
@@ -130,7 +131,7 @@ impl ListenerState {
         self.tcp = winner.filter(|_| !is_http(listener)).map(|item| {
             tcp_route::backends(item, &view.upstreams, "all listeners", report).unwrap_or_default()
         });
-        changes.into_iter().map(|(policy, _)| policy).collect()
+        changes
     }
 }
 

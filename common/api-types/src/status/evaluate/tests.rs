@@ -56,7 +56,11 @@ fn zone(proxies: Vec<ReportedProxy>) -> ReportedZone {
 }
 
 fn evaluate(zones: Vec<ReportedZone>) -> Status {
-    let documents = universal::parse(RESOURCES, "test").unwrap().into_iter();
+    evaluate_with(RESOURCES, zones)
+}
+
+fn evaluate_with(resources: &str, zones: Vec<ReportedZone>) -> Status {
+    let documents = universal::parse(resources, "test").unwrap().into_iter();
     let resources = documents.map(|document| Resource {
         key: document.resource.key,
         labels: document.resource.labels,
@@ -90,6 +94,20 @@ fn resources_that_no_gateway_serves_are_errors() {
         ..zone(Vec::new())
     };
     assert_eq!(evaluate(vec![kuma]).problems, []);
+}
+
+#[test]
+fn mesh_http_route_needs_gateway_only_if_it_targets_one() {
+    for (target, is_unserved) in [
+        ("kind: MeshGateway, name: edge", false),
+        ("kind: MeshGateway, name: egde", true),
+        ("kind: MeshGateway, name: edge, tags: {port: other}", true),
+        ("kind: Mesh", false),
+    ] {
+        let route = format!("{{type: MeshHTTPRoute, name: r, spec: {{targetRef: {{{target}}}}}}}");
+        let status = evaluate_with(&route, vec![zone(vec![gateway("a")])]);
+        assert_eq!(errors(&status).len(), usize::from(is_unserved), "{target}");
+    }
 }
 
 #[test]

@@ -66,7 +66,8 @@ pub(super) fn warn(spec: &HttpRouteSpec, warnings: &mut Violations) {
     }
 }
 
-fn rules(spec: &HttpRouteSpec) -> impl Iterator<Item = (String, &HttpRouteRule)> {
+/// Returns all rules, each with its path.
+pub(super) fn rules(spec: &HttpRouteSpec) -> impl Iterator<Item = (String, &HttpRouteRule)> {
     spec.to.iter().enumerate().flat_map(|(i, item)| {
         let rules = item.rules.iter().enumerate();
         rules.map(move |(j, rule)| (format!("spec.to[{i}].rules[{j}]"), rule))

@@ -30,7 +30,7 @@ impl MeshIndex {
         if let Some(kind) = registry::by_name(key.kind.as_str())
             && kind.is_opaque_policy()
         {
-            return Some(self.put_target_ref_policy(kind, key, resource));
+            return Some(self.put_target_ref_policy(kind, key, (resource, last_known_good)));
         }
         if let Some(kind) = IndexedMeshService::kind(key.kind.as_str()) {
             return Some(self.put_mesh_service((key, kind), resource, last_known_good));

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_resource::kinds::MeshHTTPRoute;
 use torii_resource::targetref::{MatchedPolicies, TargetKind, TargetRefPolicy};
 use torii_resource::{KindEntry, Resource, ResourceKey};
 
@@ -38,15 +39,24 @@ impl MeshIndex {
     ///
     /// # Errors
     /// Returns why the policy cannot be decoded. It is still matched, so that a security policy
-    /// fails closed.
+    /// fails closed. Also fails for a MeshHTTPRoute whose last known good version is served instead.
     pub(super) fn put_target_ref_policy(
         &mut self,
         kind: &KindEntry,
         key: &ResourceKey,
-        resource: Option<&Resource>,
+        (resource, last_known_good): (Option<&Resource>, Option<&Resource>),
     ) -> Result<(), String> {
         let new = resource.and_then(|resource| kind.decode_target_ref_policy(resource));
         let invalid = new.as_ref().and_then(|policy| policy.invalid.clone());
+        if let Some(previous) = last_known_good
+            && let Some(route) = new.as_ref().and_then(|new| new.spec::<MeshHTTPRoute>())
+        {
+            self.put_target_ref_policy(kind, key, (Some(previous), None))?;
+            let reason = route.check();
+            return Err(format!(
+                "{reason}; the last known good version is still being served"
+            ));
+        }
         let changed = self.tables.target_refs.put(key, new);
         self.target_refs.changed.extend(changed);
         invalid.map_or(Ok(()), |violations| Err(violations.to_string()))

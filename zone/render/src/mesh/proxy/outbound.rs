@@ -260,6 +260,8 @@ impl<'a> OutboundParams<'a> {
 
     fn render_listener(&self, outbound: ServedOutbound<'_>, rendered: &mut RenderedOutbound) {
         let Some(target) = self.resolver.target(outbound, &mut rendered.report) else {
+            // The service's protocol decides whether the unusable TrafficRoute applies.
+            rendered.services = [Arc::from(outbound.service)].into();
             return;
         };
         let services = target.destinations().map(WeightedDestination::service);

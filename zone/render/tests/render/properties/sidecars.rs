@@ -167,6 +167,7 @@ fn step() -> impl Strategy<Value = Step> {
         12 => instance(),
         2 => client(),
         2 => traffic_route(),
+        4 => super::policy_routes::for_sidecars(),
         4 => other_document(),
         2 => dependencies::document(),
     ];

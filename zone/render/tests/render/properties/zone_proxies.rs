@@ -62,6 +62,7 @@ fn document() -> impl Strategy<Value = String> {
     prop_oneof![
         4 => instance(),
         4 => remote_ingress(),
+        2 => super::policy_routes::for_sidecars(),
         1 => Just(VIRTUAL_OUTBOUND.to_owned()),
         2 => dependencies::document(),
     ]
