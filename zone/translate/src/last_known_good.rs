@@ -16,7 +16,7 @@ use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::mesh_ca::{self, CaDataSource};
-use torii_resource::{JsonKind as _, Kind as _, Resource, kinds};
+use torii_resource::{Kind as _, Resource, kinds};
 
 use crate::kuma::certificate;
 use crate::kuma::route::is_valid;
