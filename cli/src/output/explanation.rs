@@ -149,7 +149,7 @@ impl ExplanationWriter {
         self.line("upstream host", &forwarded.host, None);
         self.line("upstream path", &forwarded.path, None);
         self.backends(&forwarded.backends);
-        self.list("limits", format_limits(&forwarded.limits).into_iter());
+        self.limits(&forwarded.limits);
         self.list("mirrored to", forwarded.mirror.iter().map(format_mirror));
         self.list(
             "request header changes",
@@ -201,6 +201,12 @@ impl ExplanationWriter {
             )
         }));
         self.list("not selected", lines.into_iter());
+    }
+
+    fn limits(&mut self, limits: &RequestLimits) {
+        self.list("limits", format_limits(limits).into_iter());
+        self.list("upstream", limits.upstream.iter().cloned());
+        self.list("set by", limits.set_by.iter().cloned());
     }
 }
 

@@ -5,6 +5,7 @@
 //! [`MatchedPolicies`] of a proxy or listener, which merge into the configuration for one
 //! [`Destination`], one inbound or the whole proxy.
 
+pub(crate) mod checker;
 mod destination;
 mod matched;
 mod merge;
@@ -20,6 +21,7 @@ pub(crate) mod validate;
 use serde::de::DeserializeOwned;
 
 use crate::json_kind::JsonKind;
+use crate::violation::Violations;
 
 pub use destination::{Destination, ResourceIdentity};
 pub use matched::MatchedPolicies;
@@ -36,4 +38,10 @@ pub use target::{
 pub trait TargetRefKind: JsonKind {
     /// The `default` of an item in `to`, `from` or `rules`, or of the whole policy.
     type Conf: DeserializeOwned;
+
+    /// Returns the values that Kuma accepts but Envoy would reject. A policy that has any, which can
+    /// arrive from a Kuma global control plane, is [invalid](TargetRefPolicy::invalid).
+    fn unusable_values(_spec: &Self::Spec) -> Violations {
+        Violations::new()
+    }
 }

@@ -31,6 +31,7 @@ mod select;
 mod telemetry;
 #[cfg(test)]
 mod tests;
+mod traffic_policies;
 mod truncate;
 mod view;
 

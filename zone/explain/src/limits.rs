@@ -2,6 +2,11 @@
 
 use torii_api_types::explain::RequestLimits;
 use torii_ir::{self as ir, Duration, Retry, Sourced};
+use torii_translate::outbound::{OutboundResolver, ServedOutbound, WeightedDestination};
+use torii_translate::upstream::cluster::{self, ClusterSpec};
+use torii_translate::upstream::policies::PolicySource;
+
+use crate::traffic_policies::{self, RouteCluster};
 
 /// Returns the limits for a request with `method` on a route that forwards it.
 pub(crate) fn for_request(
@@ -9,22 +14,73 @@ pub(crate) fn for_request(
     forward: &ir::Forward,
     method: &str,
 ) -> RequestLimits {
-    let traffic = &forward.traffic;
+    let clusters = forward.backends.iter().filter_map(|backend| {
+        let name = backend.target.cluster();
+        Some((
+            &**gateway.clusters.get(name)?,
+            gateway.endpoints.get(name).map(|endpoints| &**endpoints),
+        ))
+    });
+    for_route(&forward.traffic, &Vec::from_iter(clusters), method)
+}
+
+/// Returns the limits for a request with `method` that a sidecar sends to `destinations`. Returns
+/// `None` if no targetRef policy contributes to them.
+pub(crate) fn for_outbound(
+    client: &OutboundResolver<'_>,
+    outbound: ServedOutbound<'_>,
+    (traffic, destinations): (&ir::TrafficPolicy, &[WeightedDestination]),
+    method: &str,
+) -> Option<RequestLimits> {
+    let translated = destinations.iter().filter_map(|share| {
+        let (upstreams, info) = client.destination_info(share)?;
+        let spec = ClusterSpec {
+            name: &share.cluster,
+            destination: &share.destination,
+            info,
+            http: true,
+            policy_source: PolicySource::Outbound {
+                policies: client.policies,
+                service: outbound.service,
+                balancer: None,
+            },
+        };
+        cluster::translate(upstreams, spec, &mut ir::Diagnostics::default())
+    });
+    let translated: Vec<_> = translated.collect();
+    let clusters = translated
+        .iter()
+        .map(|(cluster, endpoints)| (cluster, endpoints.as_ref()));
+    Some(for_route(traffic, &Vec::from_iter(clusters), method))
+        .filter(|limits| !limits.set_by.is_empty())
+}
+
+fn for_route(
+    traffic: &ir::TrafficPolicy,
+    clusters: &[RouteCluster<'_>],
+    method: &str,
+) -> RequestLimits {
     let describe = |time: Duration| time.nonzero().map(|time| time.to_string());
     let timeout = |time: &Option<Sourced<Duration>>| describe(time.as_ref()?.value);
-    let backends = forward.backends.iter();
-    let clusters = backends.filter_map(|backend| gateway.clusters.get(backend.target.cluster()));
-    let connect_timeout = clusters.map(|cluster| cluster.timeouts.connect.value).max();
+    let connect_timeout = clusters
+        .iter()
+        .map(|(cluster, _)| cluster.timeouts.connect.value)
+        .max();
     let mut limits = RequestLimits {
         request_timeout: timeout(&traffic.request_timeout),
         stream_idle_timeout: timeout(&traffic.stream_idle_timeout),
         connect_timeout: connect_timeout.and_then(describe),
         rate: traffic.rate_limit.as_ref().map(describe_rate_limit),
         faults: traffic.fault.as_ref().map(describe_faults),
+        upstream: traffic_policies::upstream(traffic, clusters),
+        set_by: traffic_policies::set_by(traffic, clusters),
         ..RequestLimits::default()
     };
     let is_retriable = |retry: &&Retry| {
-        retry.methods.is_empty() || retry.methods.iter().any(|listed| listed == method)
+        // Whether a request matches `request_headers` is not evaluated.
+        retry.methods.is_empty()
+            || !retry.options.request_headers.is_empty()
+            || retry.methods.iter().any(|listed| listed == method)
     };
     if let Some(retry) = traffic.retry.as_ref().filter(is_retriable) {
         limits.retries = retry.retries.unwrap_or(1);

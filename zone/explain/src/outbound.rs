@@ -25,12 +25,13 @@ use torii_translate::outbound::{
     AddressOutbound, OutboundResolver, ServedOutbound, TargetRule, WeightedDestination,
     is_passthrough_enabled, outbounds,
 };
+use torii_translate::traffic::OutboundTraffic;
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{self, ClusterSpec};
 use torii_translate::upstream::policies::PolicySource;
 
-use crate::backend;
 use crate::observations::Observations;
+use crate::{backend, limits};
 
 pub use context::{OutboundContext, OutboundQueryError};
 
@@ -220,7 +221,7 @@ fn route_outcome(
     let Some(client) = OutboundResolver::new(view, &tag_sets) else {
         return refused("the proxy has no outbounds");
     };
-    let Some(target) = client.target(outbound, report) else {
+    let Some(mut target) = client.target(outbound, report) else {
         return refused("the matching route has no usable destination");
     };
     let protocol = client.protocol(&target);
@@ -230,6 +231,7 @@ fn route_outcome(
             "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
         );
     }
+    let traffic = OutboundTraffic::resolve(&client, outbound, &mut target, protocol);
     let request = &query.request;
     let normalized = http_path::resolve_dot_segments(&request.target);
     let normalized = normalized.filter(|_| target.normalizes_path());
@@ -259,6 +261,18 @@ fn route_outcome(
         }));
     }
     let destinations = matched.map_or(&target.default_destinations, |rule| &rule.destinations);
+    if protocol.is_http() {
+        let requests = matched
+            .and_then(|rule| rule.traffic.as_ref())
+            .unwrap_or(&traffic.requests);
+        let limits = limits::for_outbound(
+            &client,
+            outbound,
+            (requests, destinations),
+            &explanation.request.method,
+        );
+        explanation.limits = limits.map(Box::new);
+    }
     let total: f64 = destinations
         .iter()
         .map(|share| f64::from(share.weight))

@@ -37,6 +37,12 @@ pub struct Cluster {
     /// `None` means round robin.
     #[serde(skip_serializing_if = "is_default")]
     pub balancer: Option<Balancer>,
+    /// Whether a locality is selected by its weight before an endpoint is.
+    #[serde(skip_serializing_if = "is_default")]
+    pub weighs_localities: bool,
+    /// The targetRef policy fields that set `balancer` and `weighs_localities`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub balancer_sources: Vec<Source>,
 }
 
 impl Cluster {
@@ -163,17 +169,22 @@ pub struct ServerValidation {
 }
 
 /// A load balancing algorithm other than round robin.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Balancer {
     /// A random endpoint.
     Random,
     /// Maglev consistent hashing.
-    Maglev,
+    Maglev {
+        /// A prime number up to 5,000,011. `None` means 65,537.
+        table_size: Option<u32>,
+    },
     /// The least busy of several random endpoints.
     LeastRequest {
         /// At least 2. `None` means 2.
         choice_count: Option<u32>,
+        /// How much active requests reduce the weight of an endpoint, at least 0. `None` means 1.
+        active_request_bias: Option<f64>,
     },
     /// Consistent hashing on a ring. `None` selects Envoy's default size.
     RingHash {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use torii_resource::CompactMap;
 use torii_resource::tags::ZONE;
 
-use crate::{Source, is_default};
+use crate::{Localities, Source, is_default};
 
 /// The endpoints of a cluster in the mesh.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -19,6 +19,9 @@ pub struct Endpoints {
     /// If set, endpoints in other zones get traffic only when those in this zone are unhealthy.
     #[serde(skip_serializing_if = "is_default")]
     pub preferred_zone: Option<Arc<str>>,
+    /// Finer preferences than `preferred_zone`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub localities: Option<Localities>,
     /// Why there are no endpoints, if there are none.
     #[serde(skip_serializing_if = "is_default")]
     pub no_endpoints: Option<NoEndpointsReason>,

@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::{Duration, HeaderEdit, Source, is_default};
 
 /// The connection limits and outlier detection of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CircuitBreaker {
     /// The merged policies, most specific first. Empty if all values are Torii's defaults.
@@ -16,6 +16,9 @@ pub struct CircuitBreaker {
     pub limits: Limits,
     /// Ejection of failing endpoints.
     pub outlier_detection: OutlierDetection,
+    /// Like [`HealthCheck::panic_threshold`], which it overrides.
+    #[serde(skip_serializing_if = "is_default")]
+    pub panic_threshold: Option<f64>,
 }
 
 /// The limits of one proxy for one cluster.
@@ -30,6 +33,12 @@ pub struct Limits {
     pub max_requests: u32,
     /// Active retries.
     pub max_retries: u32,
+    /// Connection pools. `None` means no limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub max_connection_pools: Option<u32>,
+    /// Whether Envoy publishes how much of each limit remains.
+    #[serde(skip_serializing_if = "is_default")]
+    pub track_remaining: bool,
 }
 
 /// When an endpoint is ejected, and for how long.
@@ -60,11 +69,14 @@ pub enum Detection {
 }
 
 /// The outlier detectors of a policy. `None` disables a detector.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Detectors {
     /// Whether connection failures are counted apart from error responses.
     pub split_local_errors: bool,
+    /// Whether `max_ejection_percent` holds even if it allows no ejection at all.
+    #[serde(skip_serializing_if = "is_default")]
+    pub strict_ejection_limit: bool,
     /// Any 5xx response.
     pub total_errors: Option<Detector>,
     /// 502, 503 and 504 responses.
@@ -109,16 +121,16 @@ pub struct FailurePercentage {
 }
 
 /// Active health checking of a cluster.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthCheck {
-    /// The policy.
-    pub source: Source,
-    /// `None` if the policy's check is invalid. All endpoints then count as healthy.
+    /// The policy fields.
+    pub sources: Vec<Source>,
+    /// `None` if the policy has no valid check for the protocol. All endpoints then count as healthy.
     pub probe: Option<Probe>,
     /// Percentage of healthy endpoints, from 0 to 100, below which health is ignored. `None`
     /// ignores it only when no endpoint is healthy.
-    pub panic_threshold: Option<f32>,
+    pub panic_threshold: Option<f64>,
     /// Whether requests fail below the threshold, instead of going to all endpoints.
     pub fail_on_panic: Option<bool>,
 }
@@ -174,5 +186,12 @@ pub enum ProbeRequest {
         headers: Vec<HeaderEdit>,
         /// Each from 100 to 599. If empty, 200 is expected.
         expected_statuses: Vec<u32>,
+    },
+    /// Calls `grpc.health.v1.Health/Check`. The cluster uses HTTP/2.
+    Grpc {
+        /// The service to ask about. If empty, the server as a whole.
+        service: String,
+        /// If empty, the name of the cluster is sent.
+        authority: String,
     },
 }

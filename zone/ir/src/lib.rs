@@ -14,6 +14,7 @@
 //!
 //! Pure: no I/O, clock or randomness.
 
+mod balancing;
 mod cluster;
 mod diagnostics;
 mod endpoint;
@@ -26,6 +27,7 @@ pub mod name;
 mod outbound;
 mod patch;
 mod permission;
+mod retry;
 mod route;
 mod secret;
 mod source;
@@ -35,6 +37,7 @@ mod value;
 
 pub use torii_resource::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
 
+pub use balancing::{Affinity, HashInput, HashKey, Localities, RequestHash};
 pub use cluster::{
     Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, OriginateTls, Protocol, SanMatch,
     ServerValidation, Upstream,
@@ -47,12 +50,13 @@ pub use health::{
     CircuitBreaker, Detection, Detector, Detectors, FailurePercentage, HealthCheck, Limits,
     OutlierDetection, Probe, ProbeRequest, SuccessRate,
 };
-pub use listener::{Chain, DownstreamTls, Listener, TcpRoute, Traffic};
+pub use listener::{Chain, ClientTimeouts, DownstreamTls, Listener, TcpRoute, Traffic};
 pub use outbound::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
 pub use patch::{
     FilterOperation, Patch, PatchTarget, Patches, ResourceOperation, ResourceSelector,
 };
 pub use permission::{AllowedClients, ClientMatch};
+pub use retry::{HostSelection, RateLimitedBackOff, ResetHeader, RetryOptions};
 pub use route::{
     Action, Backend, Fallback, Forward, HostRewrite, Mirror, PathRewrite, Redirect, RedirectPort,
     RedirectStatus, Route, RouteId, RouteTable, Rule, Target, TieBreak, VirtualHost,

@@ -35,6 +35,23 @@ pub struct Chain {
     pub tls: DownstreamTls,
     /// Where the traffic goes.
     pub traffic: Traffic,
+    /// `None` selects Torii's defaults. TCP traffic has its own idle timeout instead.
+    #[serde(skip_serializing_if = "is_default")]
+    pub timeouts: Option<ClientTimeouts>,
+}
+
+/// Timeouts of the HTTP connections of clients. Zero disables a timeout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientTimeouts {
+    /// Idle timeout of a connection without active requests.
+    pub idle: Sourced<Duration>,
+    /// Timeout from the first byte of a request to the end of its headers.
+    pub request_headers: Sourced<Duration>,
+    /// Idle timeout of a request until a route replaces it.
+    pub stream_idle: Sourced<Duration>,
+    /// Timeout for receiving a whole request.
+    pub request: Sourced<Duration>,
 }
 
 /// The use of TLS on a filter chain.

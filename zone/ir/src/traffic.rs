@@ -2,7 +2,9 @@
 
 use serde::Serialize;
 
-use crate::{Duration, HeaderEdit, Percentage, Source, Sourced, is_default};
+use crate::{
+    Duration, HeaderEdit, Percentage, RequestHash, RetryOptions, Source, Sourced, is_default,
+};
 
 /// The policies of a route that forwards requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -18,6 +20,9 @@ pub struct TrafficPolicy {
     /// `None` if requests are not retried.
     #[serde(skip_serializing_if = "is_default")]
     pub retry: Option<Retry>,
+    /// `None` if a consistent hashing load balancer selects a random endpoint.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hash: Option<RequestHash>,
     /// `None` if requests are not limited.
     #[serde(skip_serializing_if = "is_default")]
     pub rate_limit: Option<RateLimit>,
@@ -36,6 +41,9 @@ pub struct Timeouts {
     pub idle: Sourced<Duration>,
     /// Maximum duration of an HTTP stream.
     pub max_stream: Sourced<Duration>,
+    /// Time after which an HTTP connection gets no new requests. `None` selects Torii's default.
+    #[serde(skip_serializing_if = "is_default")]
+    pub max_connection: Option<Sourced<Duration>>,
 }
 
 /// When and how a request is retried.
@@ -69,6 +77,9 @@ pub struct Retry {
     /// `None` selects Envoy's default.
     #[serde(skip_serializing_if = "is_default")]
     pub back_off: Option<BackOff>,
+    /// The settings that only a MeshRetry has.
+    #[serde(flatten)]
+    pub options: RetryOptions,
 }
 
 impl Retry {

@@ -11,7 +11,7 @@ use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig, LbPolicy,
 };
 use torii_proto::envoy::config::core::v3::{
-    Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions as Common, TcpKeepalive,
+    Http1ProtocolOptions, Http2ProtocolOptions,  TcpKeepalive,
 };
 use torii_proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
@@ -21,7 +21,7 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use torii_resource::Kind as _;
 use torii_resource::kinds::ExternalService;
 
-use crate::policy::{circuit_breaker, health_check, load_balancer};
+use crate::policy::{circuit_breaker, health_check, load_balancer, panic_threshold};
 use crate::resource::XdsResource;
 use crate::tls::context;
 use crate::{endpoint, http, stats, unsent, wire};
@@ -169,6 +169,9 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
         ..Cluster::default()
     };
     circuit_breaker::apply(&cluster.circuit_breaker, &mut message);
+    if cluster.weighs_localities {
+        load_balancer::weigh_localities(&mut message);
+    }
     if let Some(mut options) = protocol_options(cluster) {
         // A policy's own detectors keep their meaning.
         if let (Upstream::Mesh { .. }, Detection::ConnectionFailures(count)) = (
@@ -187,6 +190,9 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
     }
     if let Some(check) = &cluster.health_check {
         health_check::apply(check, cluster.protocol, &mut message);
+    }
+    if let Some(percent) = cluster.circuit_breaker.panic_threshold {
+        panic_threshold::set(percent, &mut message);
     }
     if let Some(balancer) = &cluster.balancer {
         load_balancer::apply(balancer, &mut message);
@@ -227,12 +233,10 @@ fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
         Protocol::Tcp => return None,
     };
     Some(HttpProtocolOptions {
-        common_http_protocol_options: Some(Common {
-            max_stream_duration: timeouts.max_stream.value.nonzero().map(wire::duration),
-            max_connection_duration: wire::millis(MAX_MESH_CONNECTION_MILLIS)
-                .filter(|_| may_cross_zones),
-            ..http::upstream_options(Some(wire::duration(timeouts.idle.value)))
-        }),
+        common_http_protocol_options: Some(http::upstream_options(
+            timeouts,
+            wire::millis(MAX_MESH_CONNECTION_MILLIS).filter(|_| may_cross_zones),
+        )),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
             ExplicitHttpConfig {
                 protocol_config: Some(config),

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_ir::{Endpoint, Endpoints, ExternalEndpoint, name};
+use torii_ir::{Affinity, Endpoint, Endpoints, ExternalEndpoint, Localities, name};
 use torii_proto::envoy::config::core::v3::Locality;
+use torii_proto::envoy::config::endpoint::v3::cluster_load_assignment::Policy;
 use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
 use torii_proto::envoy::config::endpoint::v3::{
     ClusterLoadAssignment, Endpoint as EnvoyEndpoint, LbEndpoint, LocalityLbEndpoints,
@@ -43,21 +44,67 @@ pub(crate) fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
 ///
 /// Without addresses, the assignment contains only the cluster name and Envoy responds with 503.
 pub(crate) fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
-    let preferred_zone = endpoints.preferred_zone.as_deref();
-    let mut groups: BTreeMap<(u32, Option<&str>), Vec<&Endpoint>> = BTreeMap::new();
+    let mut groups: BTreeMap<LocalityKey<'_>, Vec<&Endpoint>> = BTreeMap::new();
     for address in &endpoints.endpoints {
-        let zone = address.zone();
-        let remote = preferred_zone
-            .is_some_and(|preferred_zone| zone.is_some_and(|zone| zone != preferred_zone));
-        groups
-            .entry((u32::from(remote), zone))
-            .or_default()
-            .push(address);
+        let key = LocalityKey::of(address, endpoints);
+        groups.entry(key).or_default().push(address);
     }
-    let groups = groups
-        .into_iter()
-        .map(|((priority, zone), addresses)| encode_locality(priority, zone, &addresses));
-    XdsResource::from_body(cluster, Bytes::from(encode_assignment(cluster, groups)))
+    let localities = endpoints.localities.as_ref();
+    let groups = groups.into_iter().map(|(key, addresses)| {
+        let weight = localities.and_then(|localities| key.weight(localities, &addresses));
+        encode_locality(key, weight, &addresses)
+    });
+    let policy = localities.map(|localities| Policy {
+        overprovisioning_factor: wire::uint32(localities.overprovisioning),
+        ..Policy::default()
+    });
+    XdsResource::from_body(
+        cluster,
+        Bytes::from(encode_assignment(cluster, policy, groups)),
+    )
+}
+
+/// What the endpoints of one locality have in common.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct LocalityKey<'a> {
+    priority: u32,
+    zone: Option<&'a str>,
+    affinity: Option<&'a Affinity>,
+}
+
+impl<'a> LocalityKey<'a> {
+    fn of(endpoint: &'a Endpoint, endpoints: &'a Endpoints) -> Self {
+        let zone = endpoint.zone();
+        let Some(localities) = &endpoints.localities else {
+            let preferred = endpoints.preferred_zone.as_deref();
+            let is_remote = preferred
+                .zip(zone)
+                .is_some_and(|(preferred, zone)| preferred != zone);
+            return Self {
+                priority: u32::from(is_remote),
+                zone,
+                affinity: None,
+            };
+        };
+        let priority = zone.and_then(|zone| localities.priorities.get(zone));
+        let mut affinities = localities.affinities.iter().filter(|_| priority.is_none());
+        Self {
+            priority: priority.copied().unwrap_or_default(),
+            zone,
+            affinity: affinities
+                .find(|affinity| endpoint.tags.get(&affinity.key) == Some(&affinity.value)),
+        }
+    }
+
+    fn weight(self, localities: &Localities, addresses: &[&Endpoint]) -> Option<u32> {
+        if self.priority == 0 {
+            return Some(self.affinity.map_or(1, |affinity| affinity.weight));
+        }
+        let weights = addresses.iter().map(|address| address.weight);
+        localities
+            .weighs_zones
+            .then(|| weights.fold(0, u32::saturating_add))
+    }
 }
 
 /// Encodes a load assignment without localities, for inlining in a cluster.
@@ -69,14 +116,23 @@ pub(crate) fn encode_inline(name: &str, endpoints: &[ExternalEndpoint]) -> Vec<u
     }
     let groups = groups.into_iter().map(|(priority, mut addresses)| {
         addresses.sort_unstable();
-        encode_locality(priority, None, &addresses)
+        let key = LocalityKey {
+            priority,
+            ..LocalityKey::default()
+        };
+        encode_locality(key, None, &addresses)
     });
-    encode_assignment(name, groups)
+    encode_assignment(name, None, groups)
 }
 
-fn encode_assignment(name: &str, groups: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
+fn encode_assignment(
+    name: &str,
+    policy: Option<Policy>,
+    groups: impl Iterator<Item = Vec<u8>>,
+) -> Vec<u8> {
     let mut body = ClusterLoadAssignment {
         cluster_name: name.to_owned(),
+        policy,
         ..ClusterLoadAssignment::default()
     }
     .encode_to_vec();
@@ -86,13 +142,16 @@ fn encode_assignment(name: &str, groups: impl Iterator<Item = Vec<u8>>) -> Vec<u
     body
 }
 
-fn encode_locality(priority: u32, zone: Option<&str>, addresses: &[&Endpoint]) -> Vec<u8> {
+fn encode_locality(key: LocalityKey<'_>, weight: Option<u32>, addresses: &[&Endpoint]) -> Vec<u8> {
+    let sub_zone = key.affinity.map(|tag| format!("{}={}", tag.key, tag.value));
     let mut group = LocalityLbEndpoints {
-        locality: zone.map(|zone| Locality {
-            zone: zone.to_owned(),
+        locality: (key.zone.is_some() || sub_zone.is_some()).then(|| Locality {
+            zone: key.zone.unwrap_or_default().to_owned(),
+            sub_zone: sub_zone.unwrap_or_default(),
             ..Locality::default()
         }),
-        priority,
+        priority: key.priority,
+        load_balancing_weight: weight.and_then(wire::uint32),
         ..LocalityLbEndpoints::default()
     }
     .encode_to_vec();

@@ -1,6 +1,7 @@
 //! HTTP protocol settings that all proxies share, for downstream and upstream connections
 //! (`docs/reference/defaults.md`).
 
+use torii_ir::Timeouts;
 use torii_proto::envoy::config::core::v3::{Http1ProtocolOptions, HttpProtocolOptions};
 use torii_proto::envoy::google::protobuf::Duration;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
@@ -41,10 +42,18 @@ pub(crate) fn address_as_host(address: &str) -> String {
     }
 }
 
-/// Returns options for upstream connections, which are closed after `idle` without a request.
-pub(crate) fn upstream_options(idle: Option<Duration>) -> HttpProtocolOptions {
+/// Returns options for upstream connections. `max_connection` applies unless a policy sets it.
+pub(crate) fn upstream_options(
+    timeouts: &Timeouts,
+    max_connection: Option<Duration>,
+) -> HttpProtocolOptions {
     HttpProtocolOptions {
-        idle_timeout: idle,
+        idle_timeout: Some(wire::duration(timeouts.idle.value)),
+        max_stream_duration: timeouts.max_stream.value.nonzero().map(wire::duration),
+        max_connection_duration: match &timeouts.max_connection {
+            Some(time) => time.value.nonzero().map(wire::duration),
+            None => max_connection,
+        },
         max_headers_count: wire::uint32(MAX_HEADER_COUNT),
         max_response_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         ..HttpProtocolOptions::default()

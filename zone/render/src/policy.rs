@@ -8,7 +8,7 @@ pub(crate) mod fault_injection;
 pub(crate) mod health_check;
 pub(crate) mod load_balancer;
 pub(crate) mod metrics;
-mod panic_threshold;
+pub(crate) mod panic_threshold;
 pub(crate) mod permission;
 pub(crate) mod rate_limit;
 pub(crate) mod retry;

@@ -106,6 +106,11 @@ pub(crate) fn duration(duration: torii_ir::Duration) -> Duration {
     Duration { seconds, nanos }
 }
 
+/// Converts an optional timeout.
+pub(crate) fn timeout(time: Option<&torii_ir::Sourced<torii_ir::Duration>>) -> Option<Duration> {
+    time.map(|time| duration(time.value))
+}
+
 /// Wraps a value for an optional `UInt32Value` field.
 pub(crate) fn uint32(value: u32) -> Option<UInt32Value> {
     Some(UInt32Value { value })

@@ -6,7 +6,7 @@
 //! and caches them, so that the cost of a translation is proportional to the change.
 //!
 //! Sidecars, zone ingresses and zone egresses have no complete IR yet. Their renderers call
-//! [`policy`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
+//! [`policy`], [`traffic`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
 //!
 //! Pure: no I/O, clock, randomness or unordered maps. This crate imports no Envoy message.
 //!
@@ -19,6 +19,7 @@ pub mod outbound;
 pub mod policy;
 mod targetref;
 pub mod tls;
+pub mod traffic;
 pub mod upstream;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};

@@ -30,6 +30,9 @@ pub(crate) fn render(explanation: &OutboundExplanation, color: bool) -> String {
         writer.line("route", route, None);
     }
     write_outcome(&explanation.outcome, &mut writer);
+    if let Some(limits) = &explanation.limits {
+        writer.limits(limits);
+    }
     writer.list("notes", explanation.notes.iter().cloned());
     writer.out
 }

@@ -40,6 +40,9 @@ pub struct OutboundExplanation {
     /// The TrafficRoute and rule that apply. `None` if the connection goes directly to the
     /// hostname's service.
     pub route: Option<String>,
+    /// The timeouts and retries of an HTTP request, if a targetRef policy sets any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Box<super::RequestLimits>>,
     /// Outcome of the request.
     pub outcome: OutboundOutcome,
     /// Additional notes and configuration errors.

@@ -258,6 +258,13 @@ pub struct RequestLimits {
     pub rate: Option<String>,
     /// Description of the injected faults and the policy that sets them.
     pub faults: Option<String>,
+    /// Descriptions of the request hash, and of the circuit breakers, health checks and load
+    /// balancing that targetRef policies give the backends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub upstream: Vec<String>,
+    /// The items of targetRef policies that set these values, each with its fields that apply.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub set_by: Vec<String>,
 }
 
 /// A backend of a route.

@@ -1,20 +1,182 @@
-//! MeshTimeout.
+//! MeshTimeout: timeouts of connections, requests and streams (targetref §4.1).
 
-use crate::json_kind::JsonKind;
-use crate::kind::{Descriptor, SyncFlags};
-use crate::targetref::TargetRefKind;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::json_kind::{GoDuration, JsonKind};
+use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::targetref::checker::{FieldChecker, check_spec, route_targets};
+use crate::targetref::{RuleItem, TargetItem, TargetKind, TargetRef, TargetRefKind};
+use crate::violation::Violations;
 
 /// The MeshTimeout kind.
 #[derive(Debug)]
 pub struct MeshTimeout;
 
+/// Timeouts of connections, requests and streams.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MeshTimeoutSpec {
+    /// The proxies to configure. Defaults to the whole mesh.
+    pub target_ref: Option<TargetRef>,
+    /// Timeouts of outbound traffic, by destination.
+    pub to: Vec<TargetItem<MeshTimeoutConf>>,
+    /// Timeouts of inbound traffic. Deprecated: use `rules`.
+    pub from: Vec<TargetItem<MeshTimeoutConf>>,
+    /// Timeouts of inbound traffic.
+    pub rules: Vec<RuleItem<MeshTimeoutConf>>,
+}
+
+/// Timeouts. `0s` disables all except `connectionTimeout`.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MeshTimeoutConf {
+    /// Time to establish an upstream connection. Defaults to 5s.
+    pub connection_timeout: Option<GoDuration>,
+    /// Time after which a connection without data or active requests is closed. Defaults to 1h, and
+    /// to 5m for the clients of a gateway.
+    pub idle_timeout: Option<GoDuration>,
+    /// Timeouts of HTTP and gRPC traffic.
+    pub http: Option<MeshTimeoutHttp>,
+}
+
+/// Timeouts of HTTP and gRPC traffic.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MeshTimeoutHttp {
+    /// Time from the end of a request to the end of its response, including retries. Defaults to
+    /// 15s. On a gateway's listener, the time to receive a request, which is unlimited by default.
+    pub request_timeout: Option<GoDuration>,
+    /// Time that a request may go without data. Defaults to 30m, and to 5s on a gateway.
+    pub stream_idle_timeout: Option<GoDuration>,
+    /// Maximum duration of an upstream request. Unlimited by default.
+    pub max_stream_duration: Option<GoDuration>,
+    /// Time after which an upstream connection gets no new requests.
+    pub max_connection_duration: Option<GoDuration>,
+    /// Time from the first byte of a request to the end of its headers. Unlimited by default, and
+    /// 500ms on a gateway.
+    pub request_headers_timeout: Option<GoDuration>,
+}
+
 impl JsonKind for MeshTimeout {
-    type Spec = crate::targetref::validate::UntypedSpec;
+    type Spec = MeshTimeoutSpec;
 
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTimeout", "meshtimeouts", &["mt"], SyncFlags::BOTH);
+
+    fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        check_spec(|checker| {
+            let is_inbound = !spec.from.is_empty() || !spec.rules.is_empty();
+            let top = checker.top_level(spec.target_ref.as_ref(), true, is_inbound);
+            checker.directions(
+                !spec.rules.is_empty(),
+                !spec.to.is_empty() || !spec.from.is_empty(),
+            );
+            let check =
+                |conf: &MeshTimeoutConf, checker: &mut FieldChecker<'_>| conf.check(top, checker);
+            if matches!(top, TargetKind::MeshGateway | TargetKind::MeshHTTPRoute) {
+                checker.reject_if(!spec.from.is_empty(), "from", "must not be defined");
+            } else {
+                checker.items("from", &spec.from, &[TargetKind::Mesh], check);
+            }
+            checker.items("to", &spec.to, route_targets(top), check);
+            checker.each("rules", &spec.rules, |rule, checker| {
+                check_matches(rule, checker);
+                check(&rule.default, &mut checker.at("default"));
+            });
+        })
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        check_spec(|checker| {
+            checker.deprecations(spec.target_ref.as_ref(), !spec.from.is_empty());
+            checker.each("rules", &spec.rules, |rule, checker| {
+                checker.each("matches", &rule.matches, |conditions, checker| {
+                    let reason =
+                        "has no effect in Torii zones, which select timeouts only by spiffeID";
+                    checker.reject_if(conditions.sni.is_some(), "sni", reason);
+                });
+            });
+        })
+    }
 }
 
 impl TargetRefKind for MeshTimeout {
-    type Conf = serde_json::Value;
+    type Conf = MeshTimeoutConf;
+}
+
+fn check_matches(rule: &RuleItem<MeshTimeoutConf>, checker: &mut FieldChecker<'_>) {
+    checker.each("matches", &rule.matches, |conditions, checker| {
+        checker.inbound_match(conditions);
+        let is_empty = conditions.spiffe_id.is_none() && conditions.sni.is_none();
+        checker.reject_if(
+            is_empty,
+            "",
+            "must specify at least one of 'spiffeID' or 'sni'",
+        );
+    });
+    if rule
+        .matches
+        .iter()
+        .any(|conditions| conditions.spiffe_id.is_some())
+    {
+        let reason = "can't be specified when matches contain spiffeID because this field cannot be conditioned on source identity";
+        let (conf, mut checker) = (&rule.default, checker.at("default"));
+        conf.reject_connection_fields(reason, &mut checker);
+        let is_set = conf
+            .http
+            .as_ref()
+            .is_some_and(|http| http.request_headers_timeout.is_some());
+        checker.reject_if(is_set, "http.requestHeadersTimeout", reason);
+    }
+}
+
+impl MeshTimeoutConf {
+    fn check(&self, top: TargetKind, checker: &mut FieldChecker<'_>) {
+        checker.reject_if(
+            *self == Self::default(),
+            "",
+            "at least one timeout should be configured",
+        );
+        if top == TargetKind::MeshHTTPRoute {
+            let reason = "can't be specified when top-level TargetRef is referencing MeshHTTPRoute";
+            self.reject_connection_fields(reason, checker);
+        }
+        checker.positive_duration("connectionTimeout", self.connection_timeout);
+        checker.non_negative_duration("idleTimeout", self.idle_timeout);
+        let Some(http) = &self.http else {
+            return;
+        };
+        let mut checker = checker.at("http");
+        let fields = [
+            ("requestTimeout", http.request_timeout),
+            ("streamIdleTimeout", http.stream_idle_timeout),
+            ("maxStreamDuration", http.max_stream_duration),
+            ("maxConnectionDuration", http.max_connection_duration),
+        ];
+        // Kuma does not count `requestHeadersTimeout`.
+        let is_empty = fields.iter().all(|(_, value)| value.is_none());
+        checker.reject_if(
+            is_empty,
+            "",
+            "at least one timeout in this section should be configured",
+        );
+        for (field, value) in fields {
+            checker.non_negative_duration(field, value);
+        }
+        checker.non_negative_duration("requestHeadersTimeout", http.request_headers_timeout);
+    }
+
+    /// Rejects the fields that configure a cluster, which cannot depend on the request.
+    fn reject_connection_fields(&self, reason: &str, checker: &mut FieldChecker<'_>) {
+        let http = self.http.clone().unwrap_or_default();
+        for (field, value) in [
+            ("connectionTimeout", self.connection_timeout),
+            ("idleTimeout", self.idle_timeout),
+            ("http.maxStreamDuration", http.max_stream_duration),
+            ("http.maxConnectionDuration", http.max_connection_duration),
+        ] {
+            checker.reject_if(value.is_some(), field, reason);
+        }
+    }
 }

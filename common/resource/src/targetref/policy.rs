@@ -94,7 +94,7 @@ pub struct TargetRefPolicy {
     pub default: Option<PolicyItem>,
     /// The backends and mirrors of a route, with duplicates.
     pub backends: Vec<BackendRef>,
-    /// Why the spec cannot be decoded. The policy then has no entries.
+    /// Why the spec cannot be decoded or used. The policy then has no entries.
     pub invalid: Option<Violations>,
     /// The paths of the fields that this version does not know.
     pub unknown_fields: Vec<String>,
@@ -108,6 +108,10 @@ impl TargetRefPolicy {
         let fields = json_kind::parse(&resource.spec);
         let typed = fields.as_ref().map_err(Clone::clone);
         let typed = typed.and_then(json_kind::from_value::<K::Spec>);
+        let typed = typed.and_then(|spec| match K::unusable_values(&spec) {
+            violations if violations.is_empty() => Ok(spec),
+            violations => Err(violations),
+        });
         let fields = fields.unwrap_or_default();
         let valid = if typed.is_ok() { &fields } else { &Value::Null };
         let unknown_fields = json_kind::unknown_fields(schema, &fields);

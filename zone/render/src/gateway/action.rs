@@ -12,7 +12,7 @@ use torii_proto::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 
 use crate::gateway::route::HostContext;
 use crate::gateway::{route_match, tags};
-use crate::policy::retry;
+use crate::policy::{load_balancer, retry};
 use crate::{fractional_percent, wire};
 
 /// Builds the action, without its path rewrite.
@@ -36,6 +36,7 @@ pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteActio
             .as_ref()
             .map(|time| wire::duration(time.value)),
         retry_policy,
+        hash_policy: load_balancer::hash_policies(traffic.hash.as_ref()),
         host_rewrite_specifier: forward.host.as_ref().map(|rewrite| match rewrite {
             HostRewrite::Literal(host) => HostRewriteSpecifier::HostRewriteLiteral(host.clone()),
             HostRewrite::Backend => {

@@ -69,15 +69,21 @@ pub(super) struct ChainContext<'a> {
     pub(super) logs: &'a [ir::AccessLog],
 }
 
-/// Builds the HTTP connection manager filter for the route configuration `routes`. `hostname` is
-/// the SNI that selects the chain, or `*` for any.
+/// Builds the HTTP connection manager filter of a chain, for the route configuration `routes`.
 pub(super) fn http(
     routes: &str,
-    hostname: &str,
+    chain: &ir::Chain,
     downstream: DownstreamKind,
     context: ChainContext<'_>,
 ) -> Filter {
-    let manager = connection_manager(routes, hostname, downstream, context);
+    let mut manager = connection_manager(routes, &chain.server_name, downstream, context);
+    if let Some(timeouts) = &chain.timeouts {
+        let options = manager.common_http_protocol_options.get_or_insert_default();
+        options.idle_timeout = Some(wire::duration(timeouts.idle.value));
+        manager.request_headers_timeout = Some(wire::duration(timeouts.request_headers.value));
+        manager.stream_idle_timeout = Some(wire::duration(timeouts.stream_idle.value));
+        manager.request_timeout = timeouts.request.value.nonzero().map(wire::duration);
+    }
     Filter {
         name: "envoy.filters.network.http_connection_manager".to_owned(),
         config_type: Some(FilterConfig::TypedConfig(wire::any(&manager))),

@@ -123,7 +123,7 @@ fn build_chain(
             } else {
                 DownstreamKind::Any
             };
-            filter_chain::http(route_table, &chain.server_name, downstream, chain_context)
+            filter_chain::http(route_table, chain, downstream, chain_context)
         }
         Traffic::Tcp(route) => filter_chain::tcp(route, chain_context),
     };

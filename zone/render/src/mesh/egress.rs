@@ -9,9 +9,10 @@ use torii_mesh::{EgressMesh, OutboundView, Protocol, ZoneProxy};
 use torii_proto::envoy::config::listener::v3::FilterChain;
 use torii_resource::policy;
 use torii_resource::tags::{SERVICE, Tags};
+use torii_translate::traffic::InboundTraffic;
 use torii_translate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use torii_translate::upstream::cluster::{ClusterSpec, translate};
-use torii_translate::upstream::policies::{PolicySource, SidecarPolicies};
+use torii_translate::upstream::policies::PolicySource;
 
 use crate::mesh::inbound::listener::filter;
 use crate::mesh::inbound::model::{ServedInbound, Workload};
@@ -52,11 +53,7 @@ pub(crate) fn build_egress_route(
             protocol,
         },
         http: protocol.is_http(),
-        policy_source: PolicySource::Outbound {
-            policies: SidecarPolicies { client, proxy: &[] },
-            service,
-            balancer: None,
-        },
+        policy_source: PolicySource::Egress(client),
     };
     let (translated, _) = translate(&client.upstreams, spec, report)?;
     let inbound = ServedInbound {
@@ -75,7 +72,8 @@ pub(crate) fn build_egress_route(
         tags,
         probe: None,
     };
-    let rules = rules::rules(&mesh.sidecar, None, &inbound, report);
+    let mut rules = rules::rules(&mesh.sidecar, None, &inbound, report);
+    rules.traffic = InboundTraffic::for_egress(client, destination);
     // Every matching ExternalService must allow the client, because the load balancer may pick any
     // of them.
     let mut filters: Vec<_> = matched

@@ -13,3 +13,4 @@ pub(crate) mod rbac;
 pub(crate) mod redirection;
 pub(crate) mod rules;
 pub(crate) mod source;
+pub(crate) mod traffic;

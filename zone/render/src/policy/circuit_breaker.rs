@@ -36,6 +36,8 @@ pub(crate) fn breakers(limits: ir::Limits) -> CircuitBreakers {
             max_pending_requests: wire::uint32(limits.max_pending_requests),
             max_requests: wire::uint32(limits.max_requests),
             max_retries: wire::uint32(limits.max_retries),
+            max_connection_pools: limits.max_connection_pools.and_then(wire::uint32),
+            track_remaining: limits.track_remaining,
             ..Thresholds::default()
         }],
         ..CircuitBreakers::default()
@@ -73,7 +75,8 @@ fn from_detectors(detectors: ir::Detectors) -> OutlierDetection {
     let mut detection = OutlierDetection {
         // Envoy's default limit of 10% would eject nothing in a cluster with fewer than ten
         // endpoints.
-        always_eject_one_host: Some(BoolValue { value: true }),
+        always_eject_one_host: (!detectors.strict_ejection_limit)
+            .then_some(BoolValue { value: true }),
         split_external_local_origin_errors: detectors.split_local_errors,
         ..OutlierDetection::default()
     };

@@ -8,12 +8,12 @@ use torii_proto::envoy::config::cluster::v3::cluster::common_lb_config::{
 };
 use torii_proto::envoy::config::core::v3::health_check::payload::Payload as Content;
 use torii_proto::envoy::config::core::v3::health_check::{
-    HealthChecker, HttpHealthCheck, Payload, TcpHealthCheck,
+    GrpcHealthCheck, HealthChecker, HttpHealthCheck, Payload, TcpHealthCheck,
 };
 use torii_proto::envoy::config::core::v3::{HealthCheck as Check, TypedExtensionConfig};
 use torii_proto::envoy::extensions::health_check::event_sinks::file::v3::HealthCheckEventFileSink;
 use torii_proto::envoy::google::protobuf::BoolValue;
-use torii_proto::envoy::r#type::v3::{CodecClientType, Int64Range, Percent};
+use torii_proto::envoy::r#type::v3::{CodecClientType, Int64Range};
 
 use crate::policy::panic_threshold::{self, common_lb_config};
 use crate::{header, wire};
@@ -30,10 +30,8 @@ pub(crate) fn apply(check: &ir::HealthCheck, protocol: Protocol, cluster: &mut C
     // Otherwise Envoy keeps a removed endpoint for as long as it passes the check, and sends
     // requests to whichever workload reuses its address.
     cluster.ignore_health_on_host_removal = true;
-    if let Some(value) = check.panic_threshold {
-        common_lb_config(cluster).healthy_panic_threshold = Some(Percent {
-            value: f64::from(value),
-        });
+    if let Some(percent) = check.panic_threshold {
+        panic_threshold::set(percent, cluster);
     }
     panic_threshold::set_default(cluster);
     if let Some(fail) = check.fail_on_panic {
@@ -92,6 +90,13 @@ fn checker(request: &ProbeRequest, protocol: Protocol) -> HealthChecker {
             codec_client_type: codec as i32,
             ..HttpHealthCheck::default()
         }),
+        ProbeRequest::Grpc { service, authority } => {
+            HealthChecker::GrpcHealthCheck(GrpcHealthCheck {
+                service_name: service.clone(),
+                authority: authority.clone(),
+                ..GrpcHealthCheck::default()
+            })
+        }
     }
 }
 

@@ -27,3 +27,8 @@ pub(super) fn set_default(cluster: &mut Cluster) {
 pub(super) fn common_lb_config(cluster: &mut Cluster) -> &mut CommonLbConfig {
     cluster.common_lb_config.get_or_insert_default()
 }
+
+/// Sets the threshold of a policy, from 0 to 100.
+pub(crate) fn set(percent: f64, cluster: &mut Cluster) {
+    common_lb_config(cluster).healthy_panic_threshold = Some(Percent { value: percent });
+}

@@ -10,15 +10,18 @@ use torii_proto::envoy::config::core::v3::HeaderValueOption;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::config::route::v3::retry_policy::{
-    RetryBackOff, RetryHostPredicate, RetryPriority, retry_host_predicate, retry_priority,
+    RateLimitedRetryBackOff, ResetHeader, ResetHeaderFormat, RetryBackOff, RetryHostPredicate,
+    RetryPriority, retry_host_predicate, retry_priority,
 };
 use torii_proto::envoy::config::route::v3::{
     HeaderMatcher, RetryPolicy, VirtualCluster, VirtualHost,
 };
 use torii_proto::envoy::google::protobuf::Any;
+use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
+use crate::gateway::route_match;
 use crate::{header, unsent, wire};
 
 /// Envoy's router adds the conditions in this request header to those of the route, and then
@@ -35,6 +38,10 @@ const CONNECT_FAILURE: &str = "connect-failure";
 const RETRIABLE_HEADERS: &str = "retriable-headers";
 /// Field number of `PreviousPrioritiesConfig.update_frequency`.
 const UPDATE_FREQUENCY_FIELD: u32 = 1;
+/// Field number of `OmitHostMetadataConfig.metadata_match`.
+const METADATA_MATCH_FIELD: u32 = 1;
+/// Field number of `Metadata.filter_metadata`.
+const FILTER_METADATA_FIELD: u32 = 1;
 
 /// Maximum number of attempts to select an endpoint that has not been tried yet.
 const MAX_HOST_SELECTION_ATTEMPTS: i64 = 5;
@@ -123,51 +130,106 @@ pub(crate) fn override_header() -> HeaderValueOption {
 
 /// Builds the retry policy of a route or virtual host.
 pub(crate) fn policy(retry: &ir::Retry) -> RetryPolicy {
+    let options = &retry.options;
     let mut retry_on: Vec<&str> = retry.retry_on.iter().map(String::as_str).collect();
-    let retries_unsent = retry_on.contains(&CONNECT_FAILURE);
-    if retries_unsent && !retry_on.contains(&RETRIABLE_HEADERS) {
+    let unsent = retry_on.contains(&CONNECT_FAILURE).then(unsent::matcher);
+    let response_headers = options.response_headers.iter().map(header_matcher);
+    let retriable_headers: Vec<_> = response_headers.chain(unsent).collect();
+    if !retriable_headers.is_empty() && !retry_on.contains(&RETRIABLE_HEADERS) {
         retry_on.push(RETRIABLE_HEADERS);
     }
+    let methods = retry.methods.iter().map(|name| method(name));
+    let request_headers = options.request_headers.iter().map(header_matcher);
+    let attempts = options.host_selection_attempts;
     RetryPolicy {
         retry_on: retry_on.join(","),
-        retriable_headers: retries_unsent.then(unsent::matcher).into_iter().collect(),
-        // Envoy creates the plugin for every request, even for a cluster with one priority.
-        retry_priority: retry
-            .zone_failover
-            .then(|| previous_priorities(retry.retries.unwrap_or(1))),
+        retriable_headers,
+        retry_priority: attempts_per_priority(retry).map(previous_priorities),
         num_retries: retry.retries.and_then(wire::uint32),
         per_try_timeout: retry.per_try_timeout.map(wire::duration),
         retry_back_off: retry.back_off.map(|back_off| RetryBackOff {
             base_interval: Some(wire::duration(back_off.base)),
             max_interval: back_off.max.map(wire::duration),
         }),
+        rate_limited_retry_back_off: options
+            .rate_limited_back_off
+            .as_ref()
+            .map(rate_limited_back_off),
         retriable_status_codes: retry.status_codes.clone(),
-        retriable_request_headers: retry.methods.iter().map(|name| method(name)).collect(),
-        // Otherwise, with two endpoints, half of the retries would go to the one that just failed.
-        retry_host_predicate: vec![previous_hosts_predicate()],
-        host_selection_retry_max_attempts: MAX_HOST_SELECTION_ATTEMPTS,
+        retriable_request_headers: methods.chain(request_headers).collect(),
+        retry_host_predicate: host_predicates(options.host_selection.as_ref()),
+        host_selection_retry_max_attempts: attempts.map_or(MAX_HOST_SELECTION_ATTEMPTS, i64::from),
         ..RetryPolicy::default()
     }
 }
 
-/// Returns the predicate that skips endpoints that the request has already tried.
-fn previous_hosts_predicate() -> RetryHostPredicate {
-    RetryHostPredicate {
-        name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
-        config_type: Some(retry_host_predicate::ConfigType::TypedConfig(Any {
-            // The message has no fields.
-            type_url: "type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate".to_owned(),
-            value: Vec::new(),
-        })),
+fn header_matcher(header: &ir::HeaderMatch) -> HeaderMatcher {
+    route_match::header_matcher(&header.name, &header.value)
+}
+
+fn rate_limited_back_off(back_off: &ir::RateLimitedBackOff) -> RateLimitedRetryBackOff {
+    let headers = back_off.reset_headers.iter().map(|header| ResetHeader {
+        name: header.name.clone(),
+        format: match header.is_timestamp {
+            true => ResetHeaderFormat::UnixTimestamp as i32,
+            false => ResetHeaderFormat::Seconds as i32,
+        },
+    });
+    RateLimitedRetryBackOff {
+        reset_headers: headers.collect(),
+        max_interval: back_off.max.map(wire::duration),
     }
 }
 
-/// Returns the plugin that moves retries to the other zones when the local one is preferred. The
-/// first retry stays in the local zone, which may have another endpoint, unless it is the only one.
-fn previous_priorities(retries: u32) -> RetryPriority {
-    let attempts_per_priority = if retries > 1 { 2 } else { 1 };
+/// Returns the predicates that skip endpoints. By default they skip those that the request has
+/// already tried. Otherwise, with two endpoints, half of the retries would go to the one that just
+/// failed.
+fn host_predicates(selection: Option<&ir::HostSelection>) -> Vec<RetryHostPredicate> {
+    let predicate = |name: &str, message: &str, value| RetryHostPredicate {
+        name: format!("envoy.retry_host_predicates.{name}"),
+        config_type: Some(retry_host_predicate::ConfigType::TypedConfig(Any {
+            type_url: format!(
+                "type.googleapis.com/envoy.extensions.retry.host.{name}.v3.{message}"
+            ),
+            value,
+        })),
+    };
+    let previous = selection
+        .is_none_or(|selection| selection.omit_previous)
+        .then(|| predicate("previous_hosts", "PreviousHostsPredicate", Vec::new()));
+    let tag_sets = selection
+        .into_iter()
+        .flat_map(|selection| &selection.omit_tags);
+    let tagged = tag_sets.map(|tags| {
+        let fields = tags
+            .iter()
+            .map(|(key, value)| (key.as_str(), Kind::StringValue(value.clone())));
+        let tags = wire::encode_struct(&fields.collect());
+        let metadata = wire::encode_map(FILTER_METADATA_FIELD, [("envoy.lb", tags)]);
+        let mut config = Vec::new();
+        wire::append(&mut config, METADATA_MATCH_FIELD, &metadata);
+        predicate("omit_host_metadata", "OmitHostMetadataConfig", config)
+    });
+    previous.into_iter().chain(tagged).collect()
+}
+
+/// Returns the number of attempts after which retries move to the next priority, which has the
+/// other zones when the local one is preferred. By default, the first retry stays in the local zone,
+/// which may have another endpoint, unless it is the only one.
+fn attempts_per_priority(retry: &ir::Retry) -> Option<u32> {
+    match &retry.options.host_selection {
+        Some(selection) => selection.attempts_per_priority,
+        // Envoy creates the plugin for every request, even for a cluster with one priority.
+        None => retry
+            .zone_failover
+            .then(|| retry.retries.unwrap_or(1).min(2)),
+    }
+}
+
+/// Returns the plugin that moves retries to the next priority.
+fn previous_priorities(attempts_per_priority: u32) -> RetryPriority {
     let mut value = Vec::new();
-    encoding::int32::encode(UPDATE_FREQUENCY_FIELD, &attempts_per_priority, &mut value);
+    encoding::uint32::encode(UPDATE_FREQUENCY_FIELD, &attempts_per_priority, &mut value);
     RetryPriority {
         name: "envoy.retry_priorities.previous_priorities".to_owned(),
         config_type: Some(retry_priority::ConfigType::TypedConfig(Any {

@@ -189,7 +189,7 @@ impl ClusterCache {
             destination: &cached.destination,
             info: cached.info,
             http: cached.http_refs > 0,
-            policy_source: PolicySource::Listener(policies),
+            policy_source: PolicySource::Listener(policies, &view.tags),
         };
         let (cluster, endpoints) = cluster::translate(&view.upstreams, spec, &mut report).unzip();
         let endpoints = endpoints.flatten();

@@ -12,6 +12,7 @@ use torii_mesh::GatewayGroupView;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::torii::status::v1::Severity;
+use torii_resource::kinds::MeshTimeout;
 
 use crate::gateway::route_table::CachedRouteTable;
 use crate::gateway::virtual_host::Context;
@@ -20,6 +21,7 @@ use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
 use crate::kuma::{certificate, virtual_hosts};
 use crate::targetref;
 use crate::tls::covers_hostname;
+use crate::traffic;
 
 /// The inputs for translating a port.
 #[derive(Clone, Copy)]
@@ -60,6 +62,10 @@ impl Translator {
                 server_name: group.hostname.clone(),
                 tls,
                 traffic: self.update_traffic(context, group, &served, report)?,
+                timeouts: port
+                    .is_http()
+                    .then(|| client_timeouts(context.view, group))
+                    .flatten(),
             })
         });
         let listeners = port.groups.iter().flat_map(|group| &group.listeners);
@@ -198,6 +204,18 @@ impl Translator {
         }
         Some(DownstreamTls::Terminate(names))
     }
+}
+
+/// Returns the timeouts of a group's connections, which all of its hostnames share.
+fn client_timeouts(
+    view: &GatewayGroupView,
+    group: &ListenerGroup<'_>,
+) -> Option<ir::ClientTimeouts> {
+    let listeners = group.listeners.iter();
+    let selected =
+        listeners.flat_map(|(_, listener)| listener.policies.matched.of_kind::<MeshTimeout>());
+    let keys: BTreeSet<_> = selected.map(|policy| &policy.key).collect();
+    traffic::client_timeouts(&view.matched.filter(|policy| keys.contains(&policy.key)))
 }
 
 /// Reports that a group of TCP listeners has no backends.

@@ -14,16 +14,19 @@ use torii_resource::kinds::{
 };
 use torii_resource::policy::{self, ConnectionPolicy, PASS_THROUGH, Policy};
 use torii_resource::tags::{ANY, PROTOCOL, SERVICE, Tags};
-use torii_resource::targetref::TargetRefPolicy;
+use torii_resource::targetref::{Destination, TargetRefPolicy};
 
 use crate::policy::timeout::Timeouts;
 use crate::policy::{fault_injection, rate_limit, retry};
+use crate::traffic;
 
 /// A route backend in the form used for policy matching.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PolicyTarget<'a> {
     pub(crate) destination: &'a Tags,
     pub(crate) protocol: Protocol,
+    /// What the items of targetRef policies are compared with.
+    pub(crate) service: Destination<'a>,
 }
 
 /// Applies a listener's policies to an HTTP route. `backends` does not include mirrors. A policy
@@ -31,7 +34,7 @@ pub(crate) struct PolicyTarget<'a> {
 /// MeshHTTPRoutes that the rule was merged from, if any.
 pub(crate) fn route(
     policies: &ListenerPolicies,
-    _routes: &[Arc<TargetRefPolicy>],
+    routes: &[Arc<TargetRefPolicy>],
     backends: &[PolicyTarget<'_>],
     zone_failover: bool,
     table: &str,
@@ -53,7 +56,8 @@ pub(crate) fn route(
         report_unused_grpc_section(&timeouts, table, report);
     }
     let timeouts = Timeouts::for_gateway(&timeouts, protocol);
-    ir::TrafficPolicy {
+    let mut applied = ir::TrafficPolicy {
+        hash: None,
         request_timeout: Some(timeouts.request),
         stream_idle_timeout: Some(timeouts.stream_idle),
         retry: retry_protocol(backends).and_then(|protocol| {
@@ -73,7 +77,16 @@ pub(crate) fn route(
                 report,
             )
         }),
-    }
+    };
+    let services = backends.iter().map(|backend| backend.service);
+    traffic::apply_to_gateway_route(
+        &mut applied,
+        &policies.matched,
+        routes,
+        services,
+        zone_failover,
+    );
+    applied
 }
 
 /// Reports a Timeout that has only a `grpc` section, for named services that do not use gRPC.
@@ -138,11 +151,15 @@ pub(crate) fn tcp<'a>(
     backends: impl Iterator<Item = (&'a Tags, &'a ListenerPolicies)> + Clone,
 ) -> (Option<Sourced<u32>>, Sourced<ir::Duration>) {
     let retries = layers_for_backends::<Retry>(backends.clone());
-    let timeouts = layers_for_backends::<Timeout>(backends);
-    (
+    let timeouts = layers_for_backends::<Timeout>(backends.clone());
+    let mut applied = (
         retry::max_connect_attempts(&retries),
         Timeouts::for_gateway(&timeouts, Protocol::Tcp).tcp_idle,
-    )
+    );
+    for (_, policies) in backends.take(1) {
+        traffic::apply_to_gateway_tcp(&mut applied, &policies.matched);
+    }
+    applied
 }
 
 /// Returns the retry policy of a virtual host. This is the policy for services that no policy names
@@ -150,7 +167,8 @@ pub(crate) fn tcp<'a>(
 pub(crate) fn common_retry(policies: &ListenerPolicies, zone_failover: bool) -> Option<ir::Retry> {
     let any = Tags::from([(SERVICE.to_owned(), ANY.to_owned())]);
     let layers = policy::layers_for_destination(&policies.of_kind::<Retry>(), &any);
-    retry::for_route(&layers, Protocol::Http, zone_failover)
+    let retry = retry::for_route(&layers, Protocol::Http, zone_failover);
+    traffic::common_retry(retry, &policies.matched, zone_failover)
 }
 
 /// Returns the protocol whose retry settings apply to an HTTP route.

@@ -177,6 +177,7 @@ pub(crate) fn traffic_policy(
     let targets = valid.map(|(destination, _)| PolicyTarget {
         destination,
         protocol: destination_info(context.upstreams, destination).protocol,
+        service: context.upstreams.destination(destination),
     });
     let targets: Vec<_> = targets.collect();
     let zone_failover = context.upstreams.prefers_local_zone();

@@ -24,7 +24,7 @@ const DEFAULT_BASE_EJECTION_TIME: Duration = Duration::from_millis(5_000);
 const DEFAULT_MAX_EJECTION_TIME: Duration = Duration::from_millis(30_000);
 
 /// Envoy rejects larger percentages.
-const MAX_PERCENT: u32 = 100;
+pub(crate) const MAX_PERCENT: u32 = 100;
 
 /// Merges `policies`, which must be ordered from most to least specific and may be empty.
 ///
@@ -48,8 +48,11 @@ pub fn translate(policies: &[&Policy<CircuitBreaker>]) -> ir::CircuitBreaker {
             max_pending_requests: limit(|layer| layer.max_pending_requests),
             max_requests: limit(|layer| layer.max_requests),
             max_retries: limit(|layer| layer.max_retries),
+            max_connection_pools: None,
+            track_remaining: false,
         },
         outlier_detection: outlier_detection(&confs),
+        panic_threshold: None,
     }
 }
 
@@ -93,6 +96,7 @@ fn translate_detectors(detectors: Detectors, split_local_errors: bool) -> ir::De
     };
     ir::Detectors {
         split_local_errors,
+        strict_ejection_limit: false,
         total_errors: detectors.total_errors.map(consecutive),
         gateway_errors: detectors.gateway_errors.map(consecutive),
         local_errors: detectors.local_errors.map(consecutive),
@@ -118,7 +122,7 @@ fn translate_detectors(detectors: Detectors, split_local_errors: bool) -> ir::De
     clippy::cast_sign_loss,
     reason = "the value is checked to fit in a u32"
 )]
-fn thousandths(factor: f64) -> Option<u32> {
+pub(crate) fn thousandths(factor: f64) -> Option<u32> {
     let thousandths = factor * 1_000.0;
     if !(0.0..=f64::from(u32::MAX)).contains(&thousandths) {
         return None;

@@ -12,7 +12,7 @@ use torii_resource::policy::Policy;
 use crate::policy::{header_edit, positive_duration, source};
 
 /// Maximum number of headers that Envoy adds to a health check request.
-const MAX_HEADERS: usize = 1_000;
+pub(crate) const MAX_HEADERS: usize = 1_000;
 
 /// Translates a policy. Returns `None` if it has no `conf`. `default_host` is the Host header of
 /// HTTP checks unless the policy sets one.
@@ -23,9 +23,9 @@ pub fn translate(
     default_host: Option<&str>,
 ) -> Option<ir::HealthCheck> {
     let conf = policy.spec.conf.as_ref()?;
-    let threshold = conf.healthy_panic_threshold;
+    let threshold = conf.healthy_panic_threshold.map(f64::from);
     Some(ir::HealthCheck {
-        source: source(policy, "conf"),
+        sources: vec![source(policy, "conf")],
         probe: probe(conf, default_host),
         panic_threshold: threshold.filter(|percent| (0.0..=100.0).contains(percent)),
         fail_on_panic: conf.fail_traffic_on_panic,
@@ -65,7 +65,7 @@ fn request(conf: &Conf, default_host: Option<&str>) -> Option<ProbeRequest> {
 }
 
 /// Encodes a payload as lowercase hex. Returns `None` for an empty one, which Envoy rejects.
-fn payload(bytes: &[u8]) -> Option<String> {
+pub(crate) fn payload(bytes: &[u8]) -> Option<String> {
     let mut text = String::with_capacity(2 * bytes.len());
     for byte in bytes {
         // Writing to a string cannot fail.

@@ -5,12 +5,12 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::LoadBalancer;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::{LbType, RingHash};
 
 /// Smallest `choice_count` that Envoy accepts.
-const MIN_CHOICE_COUNT: u32 = 2;
+pub(crate) const MIN_CHOICE_COUNT: u32 = 2;
 /// Envoy's default minimum ring size. Envoy rejects a cluster whose maximum ring size is below the
 /// minimum.
-const DEFAULT_MIN_RING_SIZE: u64 = 1_024;
+pub(crate) const DEFAULT_MIN_RING_SIZE: u64 = 1_024;
 /// Largest ring size that Envoy accepts.
-const MAX_RING_SIZE: u64 = 8_388_608;
+pub(crate) const MAX_RING_SIZE: u64 = 8_388_608;
 
 /// Translates the setting. Returns `None` for round robin. Values that Envoy would reject are
 /// omitted, so its defaults apply.
@@ -18,9 +18,10 @@ pub fn translate(balancer: &LoadBalancer) -> Option<Balancer> {
     Some(match balancer.lb_type.as_ref()? {
         LbType::RoundRobin(_) => return None,
         LbType::Random(_) => Balancer::Random,
-        LbType::Maglev(_) => Balancer::Maglev,
+        LbType::Maglev(_) => Balancer::Maglev { table_size: None },
         LbType::LeastRequest(spec) => Balancer::LeastRequest {
             choice_count: Some(spec.choice_count).filter(|count| *count >= MIN_CHOICE_COUNT),
+            active_request_bias: None,
         },
         LbType::RingHash(ring) => ring_hash(ring),
     })

@@ -193,6 +193,7 @@ fn merge_settings(
         back_off: sections
             .iter()
             .find_map(|section| back_off(section.back_off.as_ref()?)),
+        options: ir::RetryOptions::default(),
     })
 }
 

@@ -72,6 +72,7 @@ impl Timeouts {
                 }),
                 idle: lookup(|conf| Some(("conf.http.idleTimeout", conf.http?.idle_timeout?))),
                 max_stream: lookup(max_stream_duration),
+                max_connection: None,
             },
             tcp_idle: lookup(|conf| Some(("conf.tcp.idleTimeout", conf.tcp?.idle_timeout?))),
             request: lookup(request_timeout),

@@ -8,8 +8,11 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstrea
 use torii_mesh::{Protocol, UpstreamView};
 use torii_resource::kinds::{CircuitBreaker, HealthCheck, Mesh};
 use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::targetref::Destination;
 
+use crate::policy::timeout::Timeouts;
 use crate::policy::{circuit_breaker, health_check};
+use crate::traffic;
 use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use crate::upstream::policies::PolicySource;
 use crate::upstream::{external, name, resolve, service_backend, sni};
@@ -48,16 +51,30 @@ pub fn translate(
     let (upstream, endpoints) = match info.kind {
         UpstreamKind::Mesh | UpstreamKind::Egress => (
             mesh_upstream(view, spec, report)?,
-            Some(resolve::endpoints(
+            Some(endpoints(
                 view,
                 (name, destination),
                 info.kind,
+                spec.policy_source,
                 report,
             )),
         ),
         UpstreamKind::External => (external::upstream(view, name, destination, report)?, None),
     };
-    Some((with_policies(spec, upstream), endpoints))
+    Some((with_policies(view, spec, upstream), endpoints))
+}
+
+/// Translates the endpoints of a cluster in the mesh, given its name and destination.
+pub fn endpoints(
+    view: &UpstreamView,
+    cluster: (&str, &Tags),
+    kind: UpstreamKind,
+    source: PolicySource<'_>,
+    report: &mut Diagnostics,
+) -> ir::Endpoints {
+    let mut endpoints = resolve::endpoints(view, cluster, kind, report);
+    traffic::apply_localities(&mut endpoints, view, cluster.1, source);
+    endpoints
 }
 
 /// Translates a cluster that connects to the pod that the application addressed. There is no choice
@@ -70,11 +87,13 @@ pub fn translate_for_pod(
     Some(ir::Cluster {
         health_check: None,
         balancer: None,
-        ..with_policies(spec, mesh_upstream(view, spec, report)?)
+        weighs_localities: false,
+        balancer_sources: Vec::new(),
+        ..with_policies(view, spec, mesh_upstream(view, spec, report)?)
     })
 }
 
-fn with_policies(spec: ClusterSpec<'_>, upstream: Upstream) -> ir::Cluster {
+fn with_policies(view: &UpstreamView, spec: ClusterSpec<'_>, upstream: Upstream) -> ir::Cluster {
     let ClusterSpec {
         destination,
         info,
@@ -86,8 +105,17 @@ fn with_policies(spec: ClusterSpec<'_>, upstream: Upstream) -> ir::Cluster {
     } else {
         Protocol::Tcp
     };
-    let health_check = policy_source.select::<HealthCheck>(destination);
-    ir::Cluster {
+    // Source/destination policies have no effect on the clusters of stored services (targetref §2.9).
+    let is_tagged = matches!(view.destination(destination), Destination::Tagged { .. });
+    let legacy = is_tagged.then_some(policy_source);
+    let health_check = legacy.and_then(|source| source.select::<HealthCheck>(destination));
+    let breakers = legacy.map(|source| source.layers::<CircuitBreaker>(destination));
+    let timeouts = match legacy {
+        Some(source) => source.timeouts(destination, protocol),
+        None => Timeouts::for_gateway(&[], protocol),
+    };
+    let hostname = common_hostname(&upstream).map(str::to_owned);
+    let mut cluster = ir::Cluster {
         service: name::service(destination).unwrap_or_default().to_owned(),
         tags: destination
             .iter()
@@ -98,15 +126,17 @@ fn with_policies(spec: ClusterSpec<'_>, upstream: Upstream) -> ir::Cluster {
             Protocol::Http2 | Protocol::Grpc => ir::Protocol::Http2,
             Protocol::Tcp | Protocol::Kafka => ir::Protocol::Tcp,
         },
-        timeouts: policy_source.timeouts(destination, protocol).upstream,
-        circuit_breaker: circuit_breaker::translate(
-            &policy_source.layers::<CircuitBreaker>(destination),
-        ),
+        timeouts: timeouts.upstream,
+        circuit_breaker: circuit_breaker::translate(&breakers.unwrap_or_default()),
         health_check: health_check
-            .and_then(|policy| health_check::translate(policy, common_hostname(&upstream))),
-        balancer: policy_source.balancer().cloned(),
+            .and_then(|policy| health_check::translate(policy, hostname.as_deref())),
+        balancer: legacy.and_then(|source| source.balancer().cloned()),
+        weighs_localities: false,
+        balancer_sources: Vec::new(),
         upstream,
-    }
+    };
+    traffic::apply_to_cluster(&mut cluster, view, spec, protocol, hostname.as_deref());
+    cluster
 }
 
 fn mesh_upstream(
@@ -198,7 +228,7 @@ mod tests {
             ]),
             info: DestinationInfo { kind, protocol },
             http: true,
-            policy_source: PolicySource::Listener(&ListenerPolicies::default()),
+            policy_source: PolicySource::Listener(&ListenerPolicies::default(), &view.tags),
         };
         let mut report = Diagnostics::default();
         let cluster = translate(&view.upstreams, spec, &mut report);

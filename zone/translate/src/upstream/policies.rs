@@ -1,7 +1,10 @@
 //! Selects the policies that apply to a proxy's traffic to a service, for both gateways and
 //! sidecars.
 
-use torii_ir::Balancer;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use torii_ir::{Balancer, format};
 use torii_mesh::{ListenerPolicies, OutboundView, Protocol};
 use torii_resource::kinds::Timeout;
 use torii_resource::policy::{self, ConnectionPolicy, Policy};
@@ -38,8 +41,10 @@ impl<'a> SidecarPolicies<'a> {
 /// The source of a cluster's traffic, which determines its policies.
 #[derive(Clone, Copy, Debug)]
 pub enum PolicySource<'a> {
-    /// The listeners of a gateway.
-    Listener(&'a ListenerPolicies),
+    /// The listeners of a gateway, and the tags of its Dataplanes.
+    Listener(&'a ListenerPolicies, &'a Tags),
+    /// A zone egress, with the policies of one mesh.
+    Egress(&'a OutboundView),
     /// An outbound of a sidecar.
     Outbound {
         /// The sidecar's policies.
@@ -55,31 +60,43 @@ impl<'a> PolicySource<'a> {
     /// Returns the targetRef policies that select the source.
     pub fn matched(&self) -> &'a MatchedPolicies {
         match self {
-            Self::Listener(policies) => &policies.matched,
+            Self::Listener(policies, _) => &policies.matched,
+            Self::Egress(client) => &client.matched,
             Self::Outbound { policies, .. } => &policies.client.matched,
+        }
+    }
+
+    /// Returns the tag sets of the proxy. A zone egress has none.
+    pub(crate) fn proxy_tags(&self) -> Vec<&'a Tags> {
+        match self {
+            Self::Listener(_, tags) => vec![tags],
+            Self::Egress(_) => Vec::new(),
+            Self::Outbound { policies, .. } => policies.proxy.to_vec(),
         }
     }
 
     /// Returns the policy of kind `K` that applies to connections to a destination.
     pub fn select<K: ConnectionPolicy>(&self, destination: &Tags) -> Option<&'a Policy<K>> {
+        let service = name::service(destination).unwrap_or_default();
         match self {
-            Self::Listener(policies) => policy::for_destination(&policies.of_kind(), destination),
-            Self::Outbound { policies, .. } => {
-                policies.select(name::service(destination).unwrap_or_default())
+            Self::Listener(policies, _) => {
+                policy::for_destination(&policies.of_kind(), destination)
             }
+            Self::Egress(client) => SidecarPolicies { client, proxy: &[] }.select(service),
+            Self::Outbound { policies, .. } => policies.select(service),
         }
     }
 
     /// Returns all matching policies of kind `K`, from most to least specific. A field that one
     /// leaves unset is taken from the next.
     pub fn layers<K: ConnectionPolicy>(&self, destination: &Tags) -> Vec<&'a Policy<K>> {
+        let service = name::service(destination).unwrap_or_default();
         match self {
-            Self::Listener(policies) => {
+            Self::Listener(policies, _) => {
                 policy::layers_for_destination(&policies.of_kind::<K>(), destination)
             }
-            Self::Outbound { policies, .. } => {
-                policies.layers::<K>(name::service(destination).unwrap_or_default())
-            }
+            Self::Egress(client) => SidecarPolicies { client, proxy: &[] }.layers(service),
+            Self::Outbound { policies, .. } => policies.layers(service),
         }
     }
 
@@ -87,8 +104,11 @@ impl<'a> PolicySource<'a> {
     /// own service instead.
     pub fn timeouts(&self, destination: &Tags, protocol: Protocol) -> Timeouts {
         match self {
-            Self::Listener(_) => {
+            Self::Listener(..) => {
                 Timeouts::for_gateway(&self.layers::<Timeout>(destination), protocol)
+            }
+            Self::Egress(_) => {
+                Timeouts::for_sidecar(&self.layers::<Timeout>(destination), protocol)
             }
             Self::Outbound {
                 policies, service, ..
@@ -98,8 +118,24 @@ impl<'a> PolicySource<'a> {
 
     pub(crate) fn balancer(&self) -> Option<&'a Balancer> {
         match self {
-            Self::Listener(_) => None,
+            Self::Listener(..) | Self::Egress(_) => None,
             Self::Outbound { balancer, .. } => *balancer,
         }
     }
+}
+
+/// Serializes all values of each tag in the format that other proxies parse: `&key=value,value&`
+/// for each key, sorted by key.
+pub fn tags_header(tag_sets: &[&Tags]) -> String {
+    let mut values_by_key: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (key, value) in tag_sets.iter().copied().flatten() {
+        values_by_key.entry(key).or_default().insert(value);
+    }
+    let mut text = String::new();
+    for (key, values) in values_by_key {
+        let values: Vec<_> = values.into_iter().collect();
+        // Writing to a string cannot fail.
+        let _ = write!(text, "&{key}={}&", values.join(","));
+    }
+    format::escape_literal(&text)
 }

@@ -21,7 +21,7 @@ use crate::upstream::service_backend;
 const MAX_WEIGHT: u32 = 1 << 20;
 
 /// Returns the endpoints of a cluster that is reached through the mesh, with the zone to prefer.
-pub fn endpoints(
+pub(super) fn endpoints(
     upstream: &UpstreamView,
     (cluster, destination): (&str, &Tags),
     kind: UpstreamKind,
@@ -36,6 +36,7 @@ pub fn endpoints(
     };
     Endpoints {
         preferred_zone: prefers_zone.then(|| upstream.zone.clone()),
+        localities: None,
         no_endpoints: endpoints.is_empty().then(reason),
         endpoints,
     }

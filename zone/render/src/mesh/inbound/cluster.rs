@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
+use torii_ir::Timeouts;
 use torii_mesh::Protocol;
+use torii_translate::traffic::InboundTraffic;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
@@ -19,15 +21,13 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
     ExplicitHttpConfig, UpstreamProtocolOptions,
 };
 
-use crate::mesh::default_circuit_breaker;
 use crate::mesh::inbound::model::{ServedInbound, Workload};
-use crate::policy::circuit_breaker;
+use crate::mesh::inbound::traffic::{apply_circuit_breaker, upstream_timeouts};
 use crate::resource::XdsResource;
 use crate::stats;
 use crate::{http, wire};
 
-/// Fixed timeouts that no policy changes (policies §7.2).
-const CONNECT_TIMEOUT_MILLIS: u32 = 10_000;
+/// Idle timeout of connections without a MeshTimeout (policies §7.2).
 pub(crate) const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
 
 /// Source addresses of the sidecar's connections to its application under transparent proxying.
@@ -36,7 +36,8 @@ const PASSTHROUGH_SOURCE_V4: &str = "127.0.0.6";
 const PASSTHROUGH_SOURCE_V6: &str = "::6";
 
 /// Builds the Envoy cluster for an inbound.
-pub(crate) fn build(inbound: &ServedInbound<'_>) -> XdsResource {
+pub(crate) fn build(inbound: &ServedInbound<'_>, traffic: &InboundTraffic) -> XdsResource {
+    let timeouts = upstream_timeouts(traffic);
     let workload = inbound.workload;
     let ip = workload.address.parse::<IpAddr>();
     let discovery = if ip.is_ok() {
@@ -53,14 +54,13 @@ pub(crate) fn build(inbound: &ServedInbound<'_>) -> XdsResource {
             stats_name
         },
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery as i32)),
-        connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
-        // No limits here, because policies set them in the clients' proxies.
-        circuit_breakers: Some(circuit_breaker::breakers(default_circuit_breaker().limits)),
+        connect_timeout: Some(wire::duration(timeouts.connect.value)),
         load_assignment: Some(load_assignment(&inbound.cluster, workload)),
         upstream_bind_config: bind_config(inbound),
         ..Cluster::default()
     };
-    if let Some(options) = protocol_options(workload.protocol) {
+    apply_circuit_breaker(traffic, &mut cluster);
+    if let Some(options) = protocol_options(workload.protocol, &timeouts) {
         // A single key encodes deterministically. With more keys, the map must be encoded by
         // `wire`.
         cluster.typed_extension_protocol_options.insert(
@@ -113,7 +113,7 @@ pub(crate) fn passthrough_bind_config(destination: IpAddr) -> BindConfig {
     }
 }
 
-fn protocol_options(protocol: Protocol) -> Option<HttpProtocolOptions> {
+fn protocol_options(protocol: Protocol, timeouts: &Timeouts) -> Option<HttpProtocolOptions> {
     let config = match protocol {
         Protocol::Http => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
         Protocol::Http2 | Protocol::Grpc => {
@@ -122,9 +122,7 @@ fn protocol_options(protocol: Protocol) -> Option<HttpProtocolOptions> {
         Protocol::Tcp | Protocol::Kafka => return None,
     };
     Some(HttpProtocolOptions {
-        common_http_protocol_options: Some(http::upstream_options(wire::millis(
-            IDLE_TIMEOUT_MILLIS,
-        ))),
+        common_http_protocol_options: Some(http::upstream_options(timeouts, None)),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
             ExplicitHttpConfig {
                 protocol_config: Some(config),

@@ -20,14 +20,14 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 
 use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
-use crate::mesh::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::mesh::inbound::model::ServedInbound;
 use crate::mesh::inbound::rules::InboundPolicies;
 use crate::mesh::inbound::source;
+use crate::mesh::inbound::traffic::{IDLE_TIMEOUT, apply_to_routes};
 use crate::policy::{access_log, fault_injection, rate_limit, tracing};
 use crate::{stats, unsent, wire};
 
-/// Fixed timeout that no policy changes (policies §7.2).
+/// Applies unless a MeshTimeout sets the timeout of the routes (policies §7.2).
 const STREAM_IDLE_TIMEOUT_MILLIS: u32 = 3_600_000;
 
 /// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1),
@@ -44,10 +44,11 @@ pub(crate) fn manager(
     HttpConnectionManager {
         stat_prefix: stats::name(&inbound.cluster),
         common_http_protocol_options: Some(HttpProtocolOptions {
-            idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
+            idle_timeout: Some(wire::duration(IDLE_TIMEOUT)),
             max_headers_count: wire::uint32(MAX_HEADER_COUNT),
             ..HttpProtocolOptions::default()
         }),
+        request_headers_timeout: wire::timeout(rules.traffic.request_headers.as_ref()),
         max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         http_protocol_options: Some(http1_options(address_as_host(inbound.address))),
         stream_idle_timeout: wire::millis(STREAM_IDLE_TIMEOUT_MILLIS),
@@ -124,7 +125,7 @@ fn routes(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> RouteConfigur
     let mut host = VirtualHost {
         name: inbound.service.to_owned(),
         domains: vec!["*".to_owned()],
-        routes: limited.chain([route(inbound)]).collect(),
+        routes: apply_to_routes(&rules.traffic, limited.chain([route(inbound)]).collect()),
         ..VirtualHost::default()
     };
     // A single key, as above.
@@ -151,7 +152,7 @@ fn route(inbound: &ServedInbound<'_>) -> Route {
         action: Some(Action::Route(RouteAction {
             cluster_specifier: Some(ClusterSpecifier::Cluster(inbound.cluster.clone())),
             host_rewrite_specifier: inbound.external.then_some(auto_rewrite),
-            // No timeout here, because the client's proxy sets one.
+            // No default timeout, because the client's proxy sets one.
             timeout: wire::millis(0),
             ..RouteAction::default()
         })),

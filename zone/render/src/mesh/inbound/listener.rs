@@ -17,9 +17,9 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::Policy;
 
-use crate::mesh::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::mesh::inbound::model::{MtlsMode, ServedInbound};
 use crate::mesh::inbound::rules::InboundPolicies;
+use crate::mesh::inbound::traffic::IDLE_TIMEOUT;
 use crate::mesh::inbound::{http, rbac};
 use crate::policy::access_log;
 use crate::resource::XdsResource;
@@ -148,8 +148,14 @@ pub(crate) fn filter(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> Fi
             let proxy = TcpProxy {
                 stat_prefix: stats::name(&inbound.cluster),
                 cluster_specifier: Some(ClusterSpecifier::Cluster(inbound.cluster.clone())),
-                idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
                 access_log: rules.logs.iter().map(access_log::logger).collect(),
+                idle_timeout: Some(wire::duration(
+                    rules
+                        .traffic
+                        .tcp_idle
+                        .as_ref()
+                        .map_or(IDLE_TIMEOUT, |time| time.value),
+                )),
                 ..TcpProxy::default()
             };
             ("envoy.filters.network.tcp_proxy", wire::any(&proxy))

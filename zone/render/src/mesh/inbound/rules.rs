@@ -12,6 +12,7 @@ use torii_resource::kinds::{FaultInjection, RateLimit};
 use torii_resource::policy::{Policy, all_for_inbound};
 use torii_translate::policy as translate;
 use torii_translate::policy::tracing::Tracer;
+use torii_translate::traffic::InboundTraffic;
 
 use crate::mesh::inbound::model::ServedInbound;
 use crate::mesh::inbound::source;
@@ -29,6 +30,8 @@ pub(crate) struct InboundPolicies {
     pub(crate) tracing: Option<Tracing>,
     /// Access logs, which also apply to TCP inbounds.
     pub(crate) logs: Vec<torii_ir::AccessLog>,
+    /// Timeouts, hash policies and the circuit breaker.
+    pub(crate) traffic: InboundTraffic,
 }
 
 /// A rate limit for requests from a set of sources.

@@ -1,7 +1,7 @@
 //! Renders the HTTP connection manager of an outbound, with inline routes (mesh-traffic §2.3,
 //! policies §4.9).
 
-use torii_ir::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, Sourced, StringMatch};
+use torii_ir::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch, TrafficPolicy};
 use torii_mesh::Protocol;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::{HttpProtocolOptions, RuntimeFractionalPercent};
@@ -33,7 +33,7 @@ use crate::gateway::{redirect, route_match};
 use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
 use crate::mesh::inbound::source;
 use crate::mesh::outbound::listener::OutboundSettings;
-use crate::policy::{access_log, rate_limit, retry, tracing};
+use crate::policy::{access_log, load_balancer, rate_limit, retry, tracing};
 use crate::{fractional_percent, header, stats, unsent, wire};
 
 /// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1).
@@ -45,7 +45,7 @@ pub(crate) fn manager(
     HttpConnectionManager {
         stat_prefix: stats::name(outbound.service),
         common_http_protocol_options: Some(HttpProtocolOptions {
-            idle_timeout: Some(wire::duration(settings.timeouts.upstream.idle.value)),
+            idle_timeout: Some(wire::duration(settings.traffic.http_idle.value)),
             max_headers_count: wire::uint32(MAX_HEADER_COUNT),
             ..HttpProtocolOptions::default()
         }),
@@ -53,6 +53,7 @@ pub(crate) fn manager(
         normalize_path: target
             .normalizes_path()
             .then_some(BoolValue { value: true }),
+        request_headers_timeout: wire::timeout(settings.traffic.request_headers.as_ref()),
         max_request_headers_kb: wire::uint32(MAX_HEADERS_KIB),
         http_protocol_options: Some(http1_options(address_as_host(outbound.address))),
         access_log: settings.logs.iter().map(access_log::logger).collect(),
@@ -105,6 +106,7 @@ fn routes(
         r#match: Some(match_all()),
         action: Some(Action::Route(route_action(
             &target.default_destinations,
+            &settings.traffic.requests,
             settings,
         ))),
         ..Route::default()
@@ -117,18 +119,15 @@ fn routes(
     }
     let overwrite = HeaderAppendAction::OverwriteIfExistsOrAdd;
     let tags = header::option(source::HEADER, settings.tags_header, overwrite);
+    let retry = settings.traffic.requests.retry.as_ref();
     let mut host = VirtualHost {
         name: outbound.service.to_owned(),
         domains: vec!["*".to_owned()],
         routes,
-        retry_policy: settings.retry.as_ref().map(retry::policy),
+        retry_policy: retry.map(retry::policy),
         ..VirtualHost::default()
     };
-    if settings
-        .retry
-        .as_ref()
-        .is_some_and(|retry| retry.safe_methods)
-    {
+    if retry.is_some_and(|retry| retry.safe_methods) {
         retry::retry_safe_methods(&mut host);
     }
     RouteConfiguration {
@@ -150,6 +149,7 @@ fn match_all() -> RouteMatch {
 
 fn route_action(
     destinations: &[WeightedDestination],
+    traffic: &TrafficPolicy,
     settings: &OutboundSettings<'_>,
 ) -> RouteAction {
     let clusters = match destinations {
@@ -169,9 +169,10 @@ fn route_action(
     let auto_rewrite = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
     RouteAction {
         cluster_specifier: Some(clusters),
-        timeout: Some(wire::duration(settings.timeouts.request.value)),
+        timeout: wire::timeout(traffic.request_timeout.as_ref()),
         // Set on the route, because changing it on the listener would drain connections.
-        idle_timeout: Some(wire::duration(settings.timeouts.stream_idle.value)),
+        idle_timeout: wire::timeout(traffic.stream_idle_timeout.as_ref()),
+        hash_policy: load_balancer::hash_policies(traffic.hash.as_ref()),
         host_rewrite_specifier: settings.external.then_some(auto_rewrite),
         ..RouteAction::default()
     }
@@ -194,9 +195,21 @@ fn rule_route(target: &TargetRule, settings: &OutboundSettings<'_>) -> Route {
         }),
         None => Action::Route(rule_action(target, settings)),
     };
+    let mut request_headers = header::options(&rule.request.values);
+    let retries_safe_methods = |traffic: &TrafficPolicy| {
+        traffic
+            .retry
+            .as_ref()
+            .is_some_and(|retry| retry.safe_methods)
+    };
+    if retries_safe_methods(&settings.traffic.requests)
+        && !target.traffic.as_ref().is_none_or(retries_safe_methods)
+    {
+        request_headers.push(retry::override_header());
+    }
     Route {
         r#match: Some(rule_match(rule)),
-        request_headers_to_add: header::options(&rule.request.values),
+        request_headers_to_add: request_headers,
         request_headers_to_remove: rule.request.remove.clone(),
         response_headers_to_add: header::options(&rule.response.values),
         response_headers_to_remove: rule.response.remove.clone(),
@@ -207,11 +220,12 @@ fn rule_route(target: &TargetRule, settings: &OutboundSettings<'_>) -> Route {
 
 fn rule_action(target: &TargetRule, settings: &OutboundSettings<'_>) -> RouteAction {
     let rule = &target.rule;
-    let mut action = route_action(&target.destinations, settings);
-    if let Some(traffic) = &target.traffic {
-        let duration = |time: &Option<Sourced<_>>| Some(wire::duration(time.as_ref()?.value));
-        action.timeout = duration(&traffic.request_timeout).or(action.timeout);
-        action.idle_timeout = duration(&traffic.stream_idle_timeout).or(action.idle_timeout);
+    let traffic = target
+        .traffic
+        .as_ref()
+        .unwrap_or(&settings.traffic.requests);
+    let mut action = route_action(&target.destinations, traffic, settings);
+    if traffic.retry != settings.traffic.requests.retry {
         // An empty policy overrides the virtual host's policy and disables retries.
         action.retry_policy = Some(
             traffic

@@ -16,7 +16,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_resource::tags::MESH;
 use torii_translate::outbound::OutboundTarget;
 use torii_translate::outbound::ServedOutbound;
-use torii_translate::policy::timeout::Timeouts;
+use torii_translate::traffic::OutboundTraffic;
 
 use crate::gateway::filter_chain;
 use crate::mesh::outbound::http;
@@ -35,11 +35,7 @@ const FILTER_METADATA_FIELD: u32 = 1;
 pub(crate) struct OutboundSettings<'a> {
     /// Unknown protocols are treated as TCP.
     pub(crate) protocol: Protocol,
-    pub(crate) timeouts: Timeouts,
-    /// Retries of HTTP requests.
-    pub(crate) retry: Option<ir::Retry>,
-    /// Maximum number of attempts to open a TCP connection.
-    pub(crate) max_connect_attempts: Option<u32>,
+    pub(crate) traffic: OutboundTraffic,
     pub(crate) limit: Option<ir::RateLimit>,
     pub(crate) logs: Vec<ir::AccessLog>,
     pub(crate) tracing: Option<ir::Tracing>,
@@ -117,12 +113,13 @@ fn tcp_proxy(
         .iter()
         .map(|destination| (&*destination.cluster, destination.weight))
         .collect();
+    let attempts = settings.traffic.max_connect_attempts.as_ref();
     TcpProxy {
         stat_prefix: stats::name(outbound.service),
         cluster_specifier: Some(filter_chain::cluster_specifier(&weights)),
-        max_connect_attempts: settings.max_connect_attempts.and_then(wire::uint32),
-        idle_timeout: Some(wire::duration(settings.timeouts.tcp_idle.value)),
         access_log: settings.logs.iter().map(access_log::logger).collect(),
+        max_connect_attempts: attempts.and_then(|attempts| wire::uint32(attempts.value)),
+        idle_timeout: Some(wire::duration(settings.traffic.tcp_idle.value)),
         ..TcpProxy::default()
     }
 }

@@ -8,6 +8,7 @@ use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{EgressMesh, EgressView, MissingSecretPolicy, UpstreamView};
 use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{ResourceKey, kinds};
+use torii_translate::traffic::apply_localities_at_egress;
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::resolve;
 
@@ -69,10 +70,11 @@ pub fn render_egress(
                         UpstreamKind::Mesh,
                         &mut report,
                     );
-                    let endpoints = Endpoints {
+                    let mut endpoints = Endpoints {
                         endpoints: addresses,
                         ..Endpoints::default()
                     };
+                    apply_localities_at_egress(&mut endpoints, client, &destination);
                     snapshot.insert(TypeUrl::Endpoint, endpoint::render(&cluster, &endpoints));
                     let sni_route = SniRoute {
                         server_names: vec![server_name],

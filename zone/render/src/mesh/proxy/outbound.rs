@@ -1,26 +1,24 @@
 //! Renders the outbound listeners, clusters and endpoints of a sidecar.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, format};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason};
 use torii_mesh::{OutboundView, Protocol, SidecarView, ViewChanges, VipOutbound};
-use torii_resource::kinds::{RateLimit, Retry, Timeout, TrafficLog};
+use torii_resource::kinds::{RateLimit, TrafficLog};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::{ResourceKey, kinds};
 use torii_translate::outbound::{
     AddressOutbound, OutboundResolver, OutboundTarget, ServedOutbound, WeightedDestination,
     outbounds,
 };
-use torii_translate::policy::timeout::Timeouts;
 use torii_translate::policy::tracing::Tracer;
-use torii_translate::policy::{access_log, mesh_access_log, rate_limit, retry};
+use torii_translate::policy::{access_log, mesh_access_log, rate_limit};
+use torii_translate::traffic::OutboundTraffic;
 use torii_translate::upstream::backend::UpstreamKind;
-use torii_translate::upstream::cluster::{ClusterSpec, translate, translate_for_pod};
-use torii_translate::upstream::policies::PolicySource;
-use torii_translate::upstream::resolve;
+use torii_translate::upstream::cluster::{ClusterSpec, endpoints, translate, translate_for_pod};
+use torii_translate::upstream::policies::{PolicySource, tags_header};
 
 use crate::dp_features::DataplaneFeatures;
 use crate::mesh::outbound::listener::OutboundSettings;
@@ -196,16 +194,19 @@ impl<'a> OutboundParams<'a> {
         let (mut resources, mut report, mut has_endpoints) =
             (Vec::new(), Diagnostics::default(), true);
         self.for_each_listener(key, |outbound| {
-            let target = self.resolver.target(outbound, &mut report);
-            for weighted in target.iter().flat_map(OutboundTarget::destinations) {
+            let Some(target) = self.resolver.target(outbound, &mut report) else {
+                return;
+            };
+            for weighted in target.destinations() {
                 let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
                     continue;
                 };
                 // External endpoints are inlined in the cluster, and a pod's cluster has none.
                 if info.kind != UpstreamKind::External && weighted.pod_protocol.is_none() {
                     let cluster_ref = (&*weighted.cluster, &weighted.destination);
+                    let source = self.policy_source(outbound, &target);
                     let endpoints =
-                        resolve::endpoints(upstream, cluster_ref, info.kind, &mut report);
+                        endpoints(upstream, cluster_ref, info.kind, source, &mut report);
                     has_endpoints &= endpoints.no_endpoints.is_none();
                     resources.push(endpoint::render(&weighted.cluster, &endpoints));
                 }
@@ -258,8 +259,20 @@ impl<'a> OutboundParams<'a> {
         }
     }
 
+    fn policy_source<'b>(
+        &'b self,
+        outbound: ServedOutbound<'b>,
+        target: &'b OutboundTarget<'_>,
+    ) -> PolicySource<'b> {
+        PolicySource::Outbound {
+            policies: self.resolver.policies,
+            service: outbound.service,
+            balancer: target.balancer.as_ref(),
+        }
+    }
+
     fn render_listener(&self, outbound: ServedOutbound<'_>, rendered: &mut RenderedOutbound) {
-        let Some(target) = self.resolver.target(outbound, &mut rendered.report) else {
+        let Some(mut target) = self.resolver.target(outbound, &mut rendered.report) else {
             // The service's protocol decides whether the unusable TrafficRoute applies.
             rendered.services = [Arc::from(outbound.service)].into();
             return;
@@ -270,18 +283,14 @@ impl<'a> OutboundParams<'a> {
         let protocol = self.resolver.protocol(&target);
         // Even behind a TCP listener, because other outbounds may share the clusters.
         let http = self.resolver.upstream_protocol(&target).is_http();
-        let (mut external, mut zone_failover) = (false, false);
+        let mut external = false;
         for weighted in target.destinations() {
             let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
                 continue;
             };
             external |= info.kind == UpstreamKind::External;
-            zone_failover |= upstream.prefers_local_zone();
-            let policy_source = PolicySource::Outbound {
-                policies: self.resolver.policies,
-                service: outbound.service,
-                balancer: target.balancer.as_ref(),
-            };
+
+            let policy_source = self.policy_source(outbound, &target);
             let spec = ClusterSpec {
                 name: &weighted.cluster,
                 destination: &weighted.destination,
@@ -313,14 +322,9 @@ impl<'a> OutboundParams<'a> {
             }
         }
         let is_rate_limited = external && protocol.is_http();
-        let timeouts = self.resolver.policies.layers::<Timeout>(outbound.service);
-        let retries = self.resolver.policies.layers::<Retry>(outbound.service);
         let settings = OutboundSettings {
             protocol,
-            timeouts: Timeouts::for_sidecar(&timeouts, protocol),
-            retry: retry::for_route(&retries, protocol, zone_failover),
-            max_connect_attempts: retry::max_connect_attempts(&retries)
-                .map(|attempts| attempts.value),
+            traffic: OutboundTraffic::resolve(&self.resolver, outbound, &mut target, protocol),
             limit: is_rate_limited
                 .then(|| self.external_rate_limit(outbound, &mut rendered.report))
                 .flatten(),
@@ -449,20 +453,4 @@ impl<'a> OutboundParams<'a> {
             })
             .ok()
     }
-}
-
-/// Serializes all values of each tag in the format that other proxies parse: `&key=value,value&`
-/// for each key, sorted by key.
-fn tags_header(tag_sets: &[&Tags]) -> String {
-    let mut values_by_key: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (key, value) in tag_sets.iter().copied().flatten() {
-        values_by_key.entry(key).or_default().insert(value);
-    }
-    let mut text = String::new();
-    for (key, values) in values_by_key {
-        let values: Vec<_> = values.into_iter().collect();
-        // Writing to a string cannot fail.
-        let _ = write!(text, "&{key}={}&", values.join(","));
-    }
-    format::escape_literal(&text)
 }

@@ -24,7 +24,7 @@ use crate::dp_features::{DataplaneFeatures, DnsMode};
 use crate::mesh::inbound::listener::InboundSecurity;
 use crate::mesh::inbound::model::MtlsMode;
 use crate::mesh::inbound::redirection::check_host;
-use crate::mesh::inbound::{cluster, listener, model, rules};
+use crate::mesh::inbound::{cluster, listener, model, rules, traffic};
 use crate::mesh::outbound::dns_table::{self, Records};
 use crate::mesh::outbound::passthrough;
 use crate::mesh::proxy::outbound;
@@ -176,7 +176,8 @@ fn add_inbounds(
         };
         let mut rules = rules::rules(view, tracer, inbound, report);
         telemetry.apply_to_inbound(view, inbound, &mut rules, report);
-        snapshot.insert(TypeUrl::Cluster, cluster::build(inbound));
+        rules.traffic = traffic::resolve(view, inbound);
+        snapshot.insert(TypeUrl::Cluster, cluster::build(inbound, &rules.traffic));
         snapshot.insert(
             TypeUrl::Listener,
             listener::build(inbound, security, &rules),

@@ -1,0 +1,123 @@
+//! Applies the `rules` and `from` of MeshTimeout and MeshCircuitBreaker to a sidecar's inbound.
+
+use std::cmp::Reverse;
+
+use torii_ir::{self as ir, Duration, Sourced};
+use torii_mesh::{OutboundView, Protocol};
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::{MeshCircuitBreaker, MeshLoadBalancingStrategy, MeshTimeout};
+use torii_resource::tags::Tags;
+use torii_resource::targetref::{
+    Destination, MatchedPolicies, Merged, SpiffeIdMatch, SpiffeIdMatchType,
+};
+
+use crate::traffic::{circuit_breaker, load_balancer, timeout};
+
+/// The settings of an inbound. Whatever is `None` keeps its default.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct InboundTraffic {
+    /// Timeouts of the connections to the application.
+    pub upstream: Option<ir::Timeouts>,
+    /// Idle timeout of a TCP connection.
+    pub tcp_idle: Option<Sourced<Duration>>,
+    /// Timeout from the first byte of a request to the end of its headers. Never zero.
+    pub request_headers: Option<Sourced<Duration>>,
+    /// The timeouts and the hash of requests.
+    pub requests: ir::TrafficPolicy,
+    /// Overrides of the timeouts in `requests`. The first entry that matches a client applies.
+    pub by_client: Vec<ClientRequestTimeouts>,
+    /// Limits and outlier detection toward the application.
+    pub circuit_breaker: Option<ir::CircuitBreaker>,
+}
+
+/// The timeouts of the requests from some clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientRequestTimeouts {
+    /// The identity of the clients.
+    pub client: SpiffeIdMatch,
+    /// Timeout from the end of a request to the end of its response.
+    pub request: Option<Sourced<Duration>>,
+    /// Idle timeout of a request.
+    pub stream_idle: Option<Sourced<Duration>>,
+}
+
+impl InboundTraffic {
+    /// Resolves the policies that select an inbound with this protocol. `defaults` are the timeouts
+    /// of its cluster without a policy.
+    pub fn for_sidecar(
+        matched: &MatchedPolicies,
+        protocol: Protocol,
+        mut defaults: ir::Timeouts,
+    ) -> Self {
+        let mut traffic = Self {
+            by_client: by_client(matched),
+            ..Self::default()
+        };
+        if let Some(merged) = matched.inbound::<MeshTimeout>() {
+            let (tcp_idle, request_headers) = timeout::for_sidecar_listener(&merged);
+            timeout::apply_to_cluster(&merged, protocol, &mut defaults);
+            timeout::apply_to_route(&merged, timeout::SIDECAR_STREAM_IDLE, &mut traffic.requests);
+            traffic.upstream = Some(defaults);
+            traffic.tcp_idle = Some(tcp_idle);
+            traffic.request_headers = request_headers;
+        }
+        traffic.circuit_breaker = matched.inbound::<MeshCircuitBreaker>().map(|merged| {
+            let mut breaker = crate::policy::circuit_breaker::translate(&[]);
+            // The application is the only endpoint, so it is ejected only if a policy asks for that.
+            breaker.outlier_detection.detection =
+                ir::Detection::Detectors(ir::Detectors::default());
+            circuit_breaker::apply(&merged, &mut breaker);
+            breaker
+        });
+        traffic
+    }
+
+    /// Resolves the policies of a zone egress's filter chain for an external destination. Only the
+    /// hash policies of a MeshExternalService apply there.
+    pub fn for_egress(client: &OutboundView, destination: &Tags) -> Self {
+        let mut traffic = Self::default();
+        if let destination @ Destination::Resource { .. } =
+            client.upstreams.destination(destination)
+        {
+            let strategy = client
+                .matched
+                .to::<MeshLoadBalancingStrategy>(destination, &[]);
+            traffic.requests.hash = strategy.as_ref().and_then(load_balancer::request_hash);
+        }
+        traffic
+    }
+}
+
+/// Returns one entry per SPIFFE ID condition, most specific first. Each also has the values of the
+/// prefixes that cover it.
+fn by_client(matched: &MatchedPolicies) -> Vec<ClientRequestTimeouts> {
+    let layers = matched
+        .inbound_layers(MeshTimeout::DESCRIPTOR.name)
+        .into_iter();
+    let conditional = layers.flat_map(|layer| {
+        let conditions = layer
+            .item
+            .matches
+            .iter()
+            .filter(|conditions| conditions.sni.is_none());
+        conditions.filter_map(move |conditions| Some((conditions.spiffe_id.as_ref()?, layer)))
+    });
+    let mut rules: Vec<_> = conditional.collect();
+    rules.sort_by_key(|(id, _)| (Reverse(id.match_type), id.value.len(), &id.value));
+    let mut clients: Vec<_> = rules.iter().rev().map(|(id, _)| *id).collect();
+    clients.dedup();
+    let entries = clients.into_iter().filter_map(|client| {
+        let covering = rules.iter().filter(|(id, _)| match id.match_type {
+            SpiffeIdMatchType::Exact => *id == client,
+            SpiffeIdMatchType::Prefix => client.value.starts_with(&id.value),
+        });
+        let merged = Merged::new(covering.map(|(_, layer)| *layer).collect())?;
+        let [request, stream_idle] = timeout::for_requests(&merged);
+        Some(ClientRequestTimeouts {
+            client: client.clone(),
+            request,
+            stream_idle,
+        })
+    });
+    entries.collect()
+}

@@ -1,0 +1,97 @@
+//! Resolves the timeouts, retries and hash policies of a sidecar's outbound and of its rules.
+
+use std::sync::Arc;
+
+use torii_ir::{self as ir, Duration, Sourced};
+use torii_mesh::Protocol;
+use torii_resource::kinds::{MeshLoadBalancingStrategy, MeshRetry, MeshTimeout, Retry, Timeout};
+use torii_resource::targetref::TargetRefPolicy;
+
+use crate::outbound::{OutboundResolver, OutboundTarget, ServedOutbound};
+use crate::policy::timeout::Timeouts;
+use crate::traffic::{load_balancer, locality, retry, timeout};
+
+/// The settings of an outbound's listener, which its own service selects.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OutboundTraffic {
+    /// The settings of the requests whose rule has none of its own.
+    pub requests: ir::TrafficPolicy,
+    /// Idle timeout of the application's HTTP connections. A MeshTimeout does not change it, because
+    /// that would drain the listener.
+    pub http_idle: Sourced<Duration>,
+    /// Timeout from the first byte of a request to the end of its headers. Never zero.
+    pub request_headers: Option<Sourced<Duration>>,
+    /// Idle timeout of a TCP connection.
+    pub tcp_idle: Sourced<Duration>,
+    /// Maximum number of attempts to open a TCP connection.
+    pub max_connect_attempts: Option<Sourced<u32>>,
+}
+
+impl OutboundTraffic {
+    /// Resolves the settings of an outbound that uses `protocol`, and stores those of each rule in
+    /// `target` where they differ.
+    pub fn resolve(
+        resolver: &OutboundResolver<'_>,
+        outbound: ServedOutbound<'_>,
+        target: &mut OutboundTarget<'_>,
+        protocol: Protocol,
+    ) -> Self {
+        let (policies, client) = (resolver.policies, resolver.policies.client);
+        let (matched, destination) = (&client.matched, client.upstreams.destination(outbound.tags));
+        let timeouts =
+            Timeouts::for_sidecar(&policies.layers::<Timeout>(outbound.service), protocol);
+        let retries = policies.layers::<Retry>(outbound.service);
+        let zone_failover = target.destinations().any(|weighted| {
+            let Some((upstream, _)) = resolver.destination_info(weighted) else {
+                return false;
+            };
+            let destination = upstream.destination(&weighted.destination);
+            let strategy = matched.to::<MeshLoadBalancingStrategy>(destination, &[]);
+            locality::needs_zone_failover(
+                strategy.as_ref(),
+                destination,
+                upstream.prefers_local_zone(),
+            )
+        });
+        let for_rule = |routes: &[Arc<TargetRefPolicy>]| {
+            let strategy = matched.to::<MeshLoadBalancingStrategy>(destination, routes);
+            let mut traffic = ir::TrafficPolicy {
+                request_timeout: Some(timeouts.request.clone()),
+                stream_idle_timeout: Some(timeouts.stream_idle.clone()),
+                retry: crate::policy::retry::for_route(&retries, protocol, zone_failover),
+                hash: strategy.as_ref().and_then(load_balancer::request_hash),
+                ..ir::TrafficPolicy::default()
+            };
+            if let Some(merged) = matched.to::<MeshTimeout>(destination, routes) {
+                timeout::apply_to_route(&merged, timeout::SIDECAR_STREAM_IDLE, &mut traffic);
+            }
+            let merged = matched.to::<MeshRetry>(destination, routes);
+            retry::apply(merged.as_ref(), protocol, zone_failover, &mut traffic.retry);
+            traffic
+        };
+        let requests = for_rule(&[]);
+        for rule in target
+            .rules
+            .iter_mut()
+            .filter(|rule| !rule.routes.is_empty())
+        {
+            rule.traffic = Some(for_rule(&rule.routes)).filter(|traffic| *traffic != requests);
+        }
+        let (tcp_idle, request_headers) = match matched.to::<MeshTimeout>(destination, &[]) {
+            Some(merged) => timeout::for_sidecar_listener(&merged),
+            None => (timeouts.tcp_idle, None),
+        };
+        let mut max_connect_attempts = crate::policy::retry::max_connect_attempts(&retries);
+        retry::apply_to_tcp(
+            matched.to::<MeshRetry>(destination, &[]).as_ref(),
+            &mut max_connect_attempts,
+        );
+        Self {
+            requests,
+            http_idle: timeouts.upstream.idle,
+            request_headers,
+            tcp_idle,
+            max_connect_attempts,
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Applies MeshRetry (targetref §4.2). Its section for a protocol replaces a Retry as a whole.
+
+use torii_ir::{self as ir, Duration, Source, Sourced};
+use torii_mesh::Protocol;
+use torii_resource::kinds::mesh_retry::{
+    MeshRetryAttempts, MeshRetryConf, MeshRetryGrpc, MeshRetryGrpcStatus, MeshRetryHeader,
+    MeshRetryHttp, MeshRetryOn, MeshRetryPredicate, MeshRetryPredicateType, MeshRetryResetFormat,
+};
+use torii_resource::targetref::Merged;
+
+use crate::traffic::{positive_duration, source, sources};
+
+/// Kuma's default conditions, by their names in Envoy.
+const HTTP_CONDITIONS: [&str; 3] = ["gateway-error", "connect-failure", "refused-stream"];
+const GRPC_CONDITIONS: [&str; 7] = [
+    "cancelled",
+    "connect-failure",
+    "gateway-error",
+    "refused-stream",
+    "reset",
+    "resource-exhausted",
+    "unavailable",
+];
+/// The condition that enables the list of status codes.
+const STATUS_CODES: &str = "retriable-status-codes";
+const BASE_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Replaces `retry` if the policies have a section for `protocol`. `zone_failover` is whether a
+/// backend prefers the local zone.
+///
+/// Unlike in Kuma, HTTP/2 uses the `http` section, and `numRetries: 0` also overrides a Retry and a
+/// less specific MeshRetry.
+pub(super) fn apply(
+    merged: Option<&Merged<'_, MeshRetryConf>>,
+    protocol: Protocol,
+    zone_failover: bool,
+    retry: &mut Option<ir::Retry>,
+) {
+    let replacement = merged.and_then(|merged| match protocol {
+        Protocol::Http | Protocol::Http2 => Some(for_http(
+            merged.conf.http.as_ref()?,
+            sources(merged, "http"),
+        )),
+        Protocol::Grpc => Some(for_grpc(
+            merged.conf.grpc.as_ref()?,
+            sources(merged, "grpc"),
+        )),
+        Protocol::Tcp | Protocol::Kafka => None,
+    });
+    *retry = replacement
+        .or_else(|| retry.take())
+        .filter(|retry| retry.retries != Some(0));
+    if let Some(retry) = retry {
+        retry.zone_failover = zone_failover;
+    }
+}
+
+/// Replaces the number of connection attempts if the policies set one.
+pub(super) fn apply_to_tcp(
+    merged: Option<&Merged<'_, MeshRetryConf>>,
+    attempts: &mut Option<Sourced<u32>>,
+) {
+    let replacement = merged.and_then(|merged| {
+        Some(Sourced {
+            value: merged.conf.tcp.as_ref()?.max_connect_attempt?.max(1),
+            source: Some(source(merged, "tcp.maxConnectAttempt")),
+        })
+    });
+    *attempts = replacement.or_else(|| attempts.take());
+}
+
+fn for_http(http: &MeshRetryHttp, sources: Vec<Source>) -> ir::Retry {
+    let mut retry = without_conditions(&http.attempts, sources);
+    for item in http
+        .retry_on
+        .iter()
+        .flatten()
+        .filter_map(|item| MeshRetryOn::parse(item))
+    {
+        match item {
+            MeshRetryOn::Condition(name) => retry.retry_on.push(name.to_owned()),
+            MeshRetryOn::Method(name) => retry.methods.push(name.to_owned()),
+            MeshRetryOn::Status(status) => retry.status_codes.push(status),
+        }
+    }
+    if retry.retry_on.is_empty() {
+        retry.retry_on = HTTP_CONDITIONS.map(str::to_owned).into();
+    }
+    if !retry.status_codes.is_empty() {
+        retry.retry_on.push(STATUS_CODES.to_owned());
+    }
+    let options = &mut retry.options;
+    options.request_headers = http
+        .retriable_request_headers
+        .iter()
+        .flatten()
+        .map(header)
+        .collect();
+    options.response_headers = http
+        .retriable_response_headers
+        .iter()
+        .flatten()
+        .map(header)
+        .collect();
+    options.host_selection = http.host_selection.as_deref().map(host_selection);
+    options.host_selection_attempts = http
+        .host_selection_max_attempts
+        .and_then(|attempts| attempts.try_into().ok());
+    retry
+}
+
+fn for_grpc(grpc: &MeshRetryGrpc, sources: Vec<Source>) -> ir::Retry {
+    let statuses = grpc.retry_on.iter().flatten().map(|status| match status {
+        // Kuma sends `canceled`, which Envoy does not know.
+        MeshRetryGrpcStatus::Canceled => "cancelled",
+        MeshRetryGrpcStatus::DeadlineExceeded => "deadline-exceeded",
+        MeshRetryGrpcStatus::Internal => "internal",
+        MeshRetryGrpcStatus::ResourceExhausted => "resource-exhausted",
+        MeshRetryGrpcStatus::Unavailable => "unavailable",
+    });
+    let mut conditions: Vec<_> = statuses.collect();
+    if conditions.is_empty() {
+        conditions = GRPC_CONDITIONS.into();
+    }
+    ir::Retry {
+        retry_on: conditions.into_iter().map(str::to_owned).collect(),
+        ..without_conditions(&grpc.attempts, sources)
+    }
+}
+
+fn without_conditions(attempts: &MeshRetryAttempts, sources: Vec<Source>) -> ir::Retry {
+    let back_off = attempts.back_off.as_ref().map(|back_off| {
+        let max = positive_duration(back_off.max_interval);
+        let base = positive_duration(back_off.base_interval).unwrap_or(BASE_INTERVAL);
+        // Envoy rejects a base above the maximum, which two policies can produce together.
+        let base = max.map_or(base, |max| base.min(max));
+        ir::BackOff { base, max }
+    });
+    let rate_limited = attempts
+        .rate_limited_back_off
+        .as_ref()
+        .and_then(|back_off| {
+            let headers = back_off.reset_headers.as_ref()?.iter();
+            let headers = headers.map(|header| ir::ResetHeader {
+                name: header.name.clone(),
+                is_timestamp: header.format == MeshRetryResetFormat::UnixTimestamp,
+            });
+            Some(ir::RateLimitedBackOff {
+                reset_headers: headers.collect(),
+                max: positive_duration(back_off.max_interval),
+            })
+        });
+    ir::Retry {
+        sources,
+        retries: attempts.num_retries,
+        retry_on: Vec::new(),
+        safe_methods: false,
+        zone_failover: false,
+        status_codes: Vec::new(),
+        methods: Vec::new(),
+        per_try_timeout: positive_duration(attempts.per_try_timeout),
+        back_off,
+        options: ir::RetryOptions {
+            rate_limited_back_off: rate_limited,
+            ..ir::RetryOptions::default()
+        },
+    }
+}
+
+fn header(header: &MeshRetryHeader) -> ir::HeaderMatch {
+    ir::HeaderMatch {
+        name: header.name.clone(),
+        value: header.condition(),
+    }
+}
+
+fn host_selection(predicates: &[MeshRetryPredicate]) -> ir::HostSelection {
+    let mut selection = ir::HostSelection::default();
+    for item in predicates {
+        match item.predicate {
+            MeshRetryPredicateType::OmitPreviousHosts => selection.omit_previous = true,
+            MeshRetryPredicateType::OmitHostsWithTags => {
+                selection.omit_tags.extend(item.tags.clone())
+            }
+            MeshRetryPredicateType::OmitPreviousPriorities => {
+                selection.attempts_per_priority = Some(item.update_frequency.max(1).unsigned_abs());
+            }
+        }
+    }
+    selection
+}
