@@ -54,7 +54,7 @@ fn only_subscriptions_carry_full_node() {
             accepts_chunks: true,
             needs_restore: true,
             hash_suffix: true,
-            producer_policies: false,
+            producer_policies: true,
             public_keys: true,
             checkpoint: Some(Checkpoint {
                 cluster_id: "c".to_owned(),
