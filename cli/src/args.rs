@@ -7,8 +7,8 @@ use torii_client::context::without_empty_variables;
 
 use crate::commands::{
     api_resources, apply, audit, completions, context, delete, demo, demo_app, describe, diff, dp,
-    edit, exec_child, explain, generate, get, global, inspect, install, status, tokens, translate,
-    undo, uninstall, version, zone,
+    edit, exec_child, explain, generate, get, global, inspect, install, migrate, status, tokens,
+    translate, undo, uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -23,6 +23,10 @@ Work with a control plane:
   torii audit                                show who changed what; `torii undo REVISION` reverts a change
   torii inspect proxy default/gateway-1      show the Envoy configuration generated for a proxy
   torii explain https://foo.example.com/api  show which route matches a request, and why
+
+Move from Kuma:
+  torii migrate --from http://localhost:5681 --dry-run
+                                             report what an import of a running Kuma would do
 
 Work offline:
   torii api-resources                        list the kinds; `torii explain meshgateway.conf` shows a kind's fields
@@ -44,7 +48,7 @@ Exit codes:
   1  error
   2  invalid command line
   3  not served: Envoy rejected the change or --wait timed out, `status --check` found a problem,
-     or `explain` found no matching route";
+     `explain` found no matching route, or `migrate verify` found a difference";
 
 /// A multi-zone control plane for Envoy gateways.
 ///
@@ -80,6 +84,7 @@ pub(crate) enum Command {
     Audit(audit::Audit),
     Translate(translate::Translate),
     Inspect(inspect::Inspect),
+    Migrate(Box<migrate::Migrate>),
     Generate(generate::Generate),
     Tokens(tokens::Tokens),
     Global(global::Global),

@@ -28,6 +28,7 @@ pub(crate) mod inspect;
 pub(crate) mod install;
 pub(crate) mod kind_arg;
 mod manifests;
+pub(crate) mod migrate;
 mod proxy_arg;
 mod resource_arg;
 mod server_flags;

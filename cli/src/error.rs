@@ -22,7 +22,7 @@ pub enum Exit {
     /// 2: invalid command line.
     Usage,
     /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `status --check`,
-    /// there is a problem; with `explain`, the request fails.
+    /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ.
     NotServed,
     /// A specific code, such as that of a child process.
     Code(u8),

@@ -11,6 +11,7 @@ mod args;
 mod argv;
 mod commands;
 mod error;
+mod migrate;
 pub mod offline;
 mod output;
 mod start;

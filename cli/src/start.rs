@@ -76,6 +76,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Audit(command) => Box::pin(command.run(terminal)).await,
         Command::Translate(command) => command.run(terminal),
         Command::Inspect(command) => command.run(terminal).await,
+        Command::Migrate(command) => Box::pin(command.run(terminal)).await,
         Command::Generate(command) => command.run(terminal).await,
         Command::Tokens(command) => command.run(terminal).await,
         Command::Global(command) => Box::pin(command.run(terminal)).await,

@@ -48,33 +48,9 @@ pub(super) struct Manifests {
 }
 
 impl Manifests {
-    /// Reads files. `-` is standard input, and a directory expands to its `.yaml`, `.yml` and
-    /// `.json` files, sorted by name.
+    /// Reads and parses files.
     pub(super) fn read(paths: &[PathBuf], mode: ParseMode) -> Result<Self, Failure> {
-        let mut texts = Vec::new();
-        for path in paths {
-            let text = path.to_string_lossy();
-            if text.starts_with("https://") || text.starts_with("http://") {
-                return Err(Failure::Usage(format!(
-                    "URLs are not supported; review {text} and then run `curl -fsSL {text} | torii apply -f -`"
-                )));
-            }
-            if path.as_os_str() == "-" {
-                let mut text = String::new();
-                let name = "standard input";
-                io::stdin()
-                    .read_to_string(&mut text)
-                    .map_err(|error| read_error(Path::new(name), error))?;
-                texts.push((name.to_owned(), text));
-            } else if path.is_dir() {
-                for file in manifest_files(path)? {
-                    texts.push((file.display().to_string(), read(&file)?));
-                }
-            } else {
-                texts.push((path.display().to_string(), read(path)?));
-            }
-        }
-        Self::parse(&texts, mode)
+        Self::parse(&read_files(paths)?, mode)
     }
 
     fn parse(texts: &[(String, String)], mode: ParseMode) -> Result<Self, Failure> {
@@ -173,6 +149,35 @@ impl Manifests {
     }
 }
 
+/// Returns the name and text of each file. `-` is standard input, and a directory expands to its
+/// `.yaml`, `.yml` and `.json` files, sorted by name.
+pub(super) fn read_files(paths: &[PathBuf]) -> Result<Vec<(String, String)>, Failure> {
+    let mut texts = Vec::new();
+    for path in paths {
+        let text = path.to_string_lossy();
+        if text.starts_with("https://") || text.starts_with("http://") {
+            return Err(Failure::Usage(format!(
+                "URLs are not supported; review {text} and then run `curl -fsSL {text} | torii apply -f -`"
+            )));
+        }
+        if path.as_os_str() == "-" {
+            let mut text = String::new();
+            let name = "standard input";
+            io::stdin()
+                .read_to_string(&mut text)
+                .map_err(|error| read_error(Path::new(name), error))?;
+            texts.push((name.to_owned(), text));
+        } else if path.is_dir() {
+            for file in manifest_files(path)? {
+                texts.push((file.display().to_string(), read(&file)?));
+            }
+        } else {
+            texts.push((path.display().to_string(), read(path)?));
+        }
+    }
+    Ok(texts)
+}
+
 fn manifest_files(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir).map_err(|error| read_error(dir, error))? {
@@ -186,7 +191,7 @@ fn manifest_files(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(files)
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
+pub(super) fn read(path: &Path) -> Result<String, Failure> {
     fs::read_to_string(path).map_err(|error| read_error(path, error))
 }
 

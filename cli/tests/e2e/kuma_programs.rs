@@ -2,6 +2,9 @@
 //! tests with the programs in `TORII_KUMA_BIN`.
 
 mod mesh_services;
+pub(crate) mod migration;
+mod quickstart;
+mod site;
 
 use std::process::Command;
 

@@ -42,6 +42,7 @@ mod login;
 mod maintenance;
 mod members;
 mod metrics;
+mod migrate;
 mod name_conflicts;
 mod openapi;
 mod peers;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torii_resource::kinds::Secret;
 use torii_resource::{Resource, ResourceKey};
 
-use crate::keys::{KeyError, KeySecretRole, PublicKey, SigningKey, TokenFamily};
+use crate::keys::{KeyError, KeySecretRole, PublicKey, REPLACED_SUFFIX, SigningKey, TokenFamily};
 
 /// A signing key is missing. The message is Kuma's and is printed by its clients (recorded from
 /// Kuma 2.13.9).
@@ -55,8 +55,17 @@ struct FamilyKeys {
     /// Keyed by serial. The flag is true if the secret has the canonical name for that serial.
     public_keys: BTreeMap<u64, (PublicKey, bool)>,
     signing_keys: BTreeMap<u64, (Arc<SigningKey>, bool)>,
+    /// Keys that share their serial with an imported key.
+    replaced_keys: Vec<ReplacedKey>,
     revoked_ids: BTreeSet<String>,
     problems: Vec<InvalidKeySecret>,
+}
+
+#[derive(Debug)]
+struct ReplacedKey {
+    serial: u64,
+    public: PublicKey,
+    private: Option<Arc<SigningKey>>,
 }
 
 /// All keys and revocation lists, grouped by token family. Clones share the keys.
@@ -125,17 +134,35 @@ impl KeyRing {
             .ok_or_else(|| NoSigningKey::new(family, 1))
     }
 
-    /// Returns the private key with the given serial.
-    pub(crate) fn signing_key_with_serial(
+    /// Returns the private key that has this serial and belongs to `public`.
+    pub(crate) fn matching_signing_key(
         &self,
         family: &TokenFamily,
         serial: u64,
+        public: &PublicKey,
     ) -> Result<&SigningKey, NoSigningKey> {
-        let keys = self.families.get(family);
-        let found = keys.and_then(|keys| keys.signing_keys.get(&serial));
-        found
-            .map(|(key, _)| &**key)
-            .ok_or_else(|| NoSigningKey::new(family, serial))
+        let found = self.families.get(family).and_then(|keys| {
+            let mut replaced = keys.replaced_keys.iter();
+            match replaced.find(|key| key.public.is_same_key(public)) {
+                Some(replaced) => replaced.private.as_deref(),
+                None => keys.signing_keys.get(&serial).map(|(key, _)| &**key),
+            }
+        });
+        found.ok_or_else(|| NoSigningKey::new(family, serial))
+    }
+
+    /// Returns the keys that verify tokens with this serial: the current one, then those that it
+    /// has replaced.
+    pub(crate) fn verification_keys(
+        &self,
+        family: &TokenFamily,
+        serial: u64,
+    ) -> impl Iterator<Item = &PublicKey> {
+        let keys = self.families.get(family).into_iter();
+        let replaced = keys.flat_map(|keys| &keys.replaced_keys);
+        let replaced = replaced.filter(move |key| key.serial == serial);
+        let current = self.public_key(family, serial).into_iter();
+        current.chain(replaced.map(|key| &key.public))
     }
 
     /// Returns the public key with the given serial.
@@ -179,6 +206,15 @@ impl FamilyKeys {
             .map_err(|_| "spec is not a valid Secret".to_owned())?;
         let data = secret.data.unwrap_or_default();
         let to_message = |error: KeyError| error.to_string();
+        // A mesh's name may contain the suffix too.
+        let is_replaced = |serial: &u64| {
+            let names = [
+                Some(family.signing_key(*serial)),
+                family.public_key(*serial),
+            ];
+            let mut names = names.into_iter().flatten();
+            names.any(|key| resource.key.name.starts_with(&(key.name + REPLACED_SUFFIX)))
+        };
         match role {
             KeySecretRole::Revocations => {
                 let list =
@@ -195,19 +231,28 @@ impl FamilyKeys {
                     .public_key(*serial)
                     .is_some_and(|key| key == resource.key);
                 let key = PublicKey::from_bytes(&data).map_err(to_message)?;
+                if is_replaced(serial) {
+                    self.replaced_keys.push(ReplacedKey {
+                        serial: *serial,
+                        public: key.clone(),
+                        private: None,
+                    });
+                }
                 insert_preferring_canonical(&mut self.public_keys, *serial, key, canonical);
             }
             KeySecretRole::Signing(serial) => {
                 let canonical = family.signing_key(*serial) == resource.key;
-                let key = SigningKey::from_bytes(&data).map_err(to_message)?;
+                let key = Arc::new(SigningKey::from_bytes(&data).map_err(to_message)?);
                 let public = key.public().map_err(to_message)?;
+                if is_replaced(serial) {
+                    self.replaced_keys.push(ReplacedKey {
+                        serial: *serial,
+                        public: public.clone(),
+                        private: Some(Arc::clone(&key)),
+                    });
+                }
                 insert_preferring_canonical(&mut self.public_keys, *serial, public, canonical);
-                insert_preferring_canonical(
-                    &mut self.signing_keys,
-                    *serial,
-                    Arc::new(key),
-                    canonical,
-                );
+                insert_preferring_canonical(&mut self.signing_keys, *serial, key, canonical);
             }
         }
         Ok(())

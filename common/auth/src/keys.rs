@@ -68,6 +68,11 @@ pub enum KeySecretRole {
 /// are valid only in that zone.
 pub const FIRST_ZONE_SERIAL: u64 = 1_000_000;
 
+/// Follows the serial in the name of a key whose place an imported key has taken, as in
+/// `user-token-signing-key-1-replaced`. The tokens of both keys are valid. Kuma reads the serial of
+/// such a name as 0, so its zones never sign with the key.
+pub const REPLACED_SUFFIX: &str = "-replaced";
+
 impl TokenFamily {
     /// Returns whether the family's tokens authenticate users.
     pub fn is_user(&self) -> bool {
@@ -180,7 +185,9 @@ fn parse_serial(name: &str, prefix: &str) -> Option<u64> {
     if rest.is_empty() {
         return Some(0);
     }
-    Some(rest.strip_prefix('-')?.parse().unwrap_or(0))
+    let rest = rest.strip_prefix('-')?;
+    let serial = rest.split(REPLACED_SUFFIX).next().unwrap_or(rest);
+    Some(serial.parse().unwrap_or(0))
 }
 
 /// A private key that signs tokens. Its `Debug` output is redacted.

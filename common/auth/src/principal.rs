@@ -68,8 +68,8 @@ impl Credential {
             let at = self.expires_at;
             return Err(TokenError::Expired { kind, at });
         }
-        let key = ring.public_key(&self.family, self.serial);
-        if !key.is_some_and(|key| key.is_same_key(&self.key)) {
+        let mut keys = ring.verification_keys(&self.family, self.serial);
+        if !keys.any(|key| key.is_same_key(&self.key)) {
             let key = NoSigningKey::new(&self.family, self.serial);
             return Err(TokenError::UnknownKey { kind, key });
         }

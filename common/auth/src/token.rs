@@ -104,7 +104,7 @@ pub(crate) fn copy_for_zone(
         jti: original.id.clone(),
         aud: Some(zone),
     };
-    let key = ring.signing_key_with_serial(&original.family, original.serial)?;
+    let key = ring.matching_signing_key(&original.family, original.serial, &original.key)?;
     sign(&envelope, key, original.serial)
 }
 
@@ -276,19 +276,16 @@ pub(crate) fn verify_with_credential<C: Claims>(
             Some(found) if found != kind => TokenError::WrongKind { kind, found },
             _ => error,
         };
-    let key = ring.public_key(family, serial).ok_or_else(|| {
-        or_wrong_kind(TokenError::UnknownKey {
-            kind,
-            key: NoSigningKey::new(family, serial),
-        })
-    })?;
-    let signature_valid = token.rsplit_once('.').is_some_and(|(message, signature)| {
-        let signature = URL_SAFE_NO_PAD.decode(signature);
-        signature.is_ok_and(|signature| key.verifies(message.as_bytes(), &signature))
-    });
-    if !signature_valid {
-        return Err(or_wrong_kind(TokenError::BadSignature { kind }));
+    if ring.public_key(family, serial).is_none() {
+        let key = NoSigningKey::new(family, serial);
+        return Err(or_wrong_kind(TokenError::UnknownKey { kind, key }));
     }
+    let key = token.rsplit_once('.').and_then(|(message, signature)| {
+        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+        let mut keys = ring.verification_keys(family, serial);
+        keys.find(|key| key.verifies(message.as_bytes(), &signature))
+    });
+    let key = key.ok_or_else(|| or_wrong_kind(TokenError::BadSignature { kind }))?;
     let claims = decode_claims(token).ok_or_else(|| malformed("claims are not a JSON object"))?;
     let expires_at = check_validity_period(kind, &claims, now)?;
     let id = claims

@@ -407,11 +407,12 @@ fn mesh_public_key_name(key: &ResourceKey) -> Option<String> {
     is_valid_suffix.then(|| format!("{MESH_PUBLIC_KEY}-{}{serial}", key.mesh))
 }
 
-/// Returns the serial suffix after `prefix`, which is empty or `-` and a number. Returns `None` for
-/// any other suffix.
+/// Returns the serial suffix after `prefix`, which is empty or `-` and a number. The name of a key
+/// that an import has replaced continues after the number. Returns `None` for any other suffix.
 fn serial_suffix<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
     let serial = name.strip_prefix(prefix)?;
     let number = serial.strip_prefix('-').unwrap_or("0");
+    let number = number.split("-replaced").next().unwrap_or(number);
     let is_serial = serial.is_empty()
         || (!number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()));
     is_serial.then_some(serial)

@@ -23,7 +23,7 @@ pub mod yaml;
 
 pub use document::{
     Document, DocumentFormat, ParseMode, ParsedDocument, ParsedResource, ReadOptions, from_json,
-    from_text, parse_documents,
+    from_text, parse_documents, parse_values,
 };
 pub use error::{DocumentLocation, FormatError, InvalidDocument};
 pub use proto_json::Strictness;

@@ -98,7 +98,8 @@ impl ExampleRunner {
         self.run_markdown(page, &text).await;
     }
 
-    async fn run_markdown(&mut self, name: &str, text: &str) {
+    /// Runs the `console` blocks of `text`.
+    pub(crate) async fn run_markdown(&mut self, name: &str, text: &str) {
         let steps = parse_steps(text);
         assert!(!steps.is_empty(), "{name} contains no commands");
         for Step { command, expected } in steps {
@@ -167,13 +168,22 @@ impl ExampleRunner {
 
     /// Kills the background process whose command contains `pattern`, along with its children.
     pub(crate) async fn kill(&mut self, pattern: &str) {
+        let mut child = self.remove(pattern);
+        child.kill();
+        child.wait().await.unwrap();
+    }
+
+    /// Stops the background process whose command contains `pattern` gracefully.
+    pub(crate) async fn terminate(&mut self, pattern: &str) {
+        self.remove(pattern).stop(DEADLINE).await.unwrap();
+    }
+
+    fn remove(&mut self, pattern: &str) -> Child {
         let found = self
             .processes
             .iter()
             .position(|process| process.command.contains(pattern));
-        let mut child = self.processes.remove(found.expect(pattern)).child;
-        child.kill();
-        child.wait().await.unwrap();
+        self.processes.remove(found.expect(pattern)).child
     }
 
     /// Stops the background processes in reverse order.
@@ -228,7 +238,7 @@ impl ExampleRunner {
     }
 
     /// Returns the end of each background process's log, for a failure message.
-    fn log_tails(&self) -> String {
+    pub(crate) fn log_tails(&self) -> String {
         let mut text = String::new();
         for process in &self.processes {
             let log = read_lossy(&process.log);

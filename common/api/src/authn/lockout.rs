@@ -78,7 +78,7 @@ fn lockout_message(error: &TokenError) -> String {
             "this would revoke your own token ({id}): have another admin revoke it, or use a different token"
         ),
         _ => format!(
-            "this would invalidate your own token and all others signed with the same key. In an import, omit this document or give it the next serial number. To rotate keys, {ROTATION_HINT}"
+            "this would invalidate your own token and all others signed with the same key. To import from Kuma, use `torii migrate`, which keeps the tokens of both keys valid. To rotate keys, {ROTATION_HINT}"
         ),
     }
 }

@@ -71,7 +71,9 @@ pub(crate) async fn execute(
         .extend(default_permission_warnings(request, &batch.intents));
     for intent in &batch.intents {
         let warning = match &intent.op {
-            WriteOp::Put(written) => key_usage::replacement_warning(&request.api, written).await,
+            WriteOp::Put(written) => {
+                key_usage::replacement_warning(&request.api, written, &batch.intents).await
+            }
             WriteOp::Delete(key) => key_usage::check_delete(&request.api, key).await?,
         };
         let warning = warning.map(|warning| format!("{}: {warning}", intent.key()));

@@ -38,7 +38,7 @@ pub(crate) async fn put(
         &request.api.store.view(),
         &document.resource,
     ));
-    warnings.extend(key_usage::replacement_warning(&request.api, &document.resource).await);
+    warnings.extend(key_usage::replacement_warning(&request.api, &document.resource, &[]).await);
     let key = document.resource.key.clone();
     let intents = [batch::put_intent(document.resource.clone())];
     let write_request = WriteRequest {

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use torii_auth::TokenFamily;
-use torii_auth::keys::KeySecretRole;
+use torii_auth::keys::{KeySecretRole, REPLACED_SUFFIX};
 use torii_resource::{ParsedResource, ResourceKey};
 
 use crate::api::Api;
+use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::server::problem::{Problem, title};
 use crate::tokens::token_records;
 
@@ -60,9 +61,21 @@ pub(crate) async fn check_delete(api: &Api, key: &ResourceKey) -> Result<Option<
     Err(Problem::invalid_field(title::DELETE, "name", reason))
 }
 
-/// Returns a warning if `written` replaces a signing key that is in use.
-pub(crate) async fn replacement_warning(api: &Api, written: &ParsedResource) -> Option<String> {
-    if api.store.view().get(&written.key)?.spec == written.spec {
+/// Returns a warning if `written` replaces a signing key that is in use, unless its batch keeps that
+/// key under another name, as an import does.
+pub(crate) async fn replacement_warning(
+    api: &Api,
+    written: &ParsedResource,
+    batch: &[WriteIntent],
+) -> Option<String> {
+    TokenFamily::from_resource_key(&written.key)?;
+    let stored = api.store.view().get(&written.key)?.spec.clone();
+    let kept_name = format!("{}{REPLACED_SUFFIX}", written.key.name);
+    let is_kept = |intent: &WriteIntent| match &intent.op {
+        WriteOp::Put(other) => other.key.name.starts_with(&kept_name) && other.spec == stored,
+        WriteOp::Delete(_) => false,
+    };
+    if stored == written.spec || batch.iter().any(is_kept) {
         return None;
     }
     find_usage(api, &written.key).await?.2.warning()

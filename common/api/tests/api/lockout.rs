@@ -44,7 +44,7 @@ async fn key_rotation_must_add_and_use_new_key_before_deleting_old() {
     let import = format!("type: Mesh\nname: fine\n---\n{}", secret(FIRST_KEY, &pem));
     assert_rejected(
         &fixture.put("/torii/resources", &import).await,
-        "omit this document",
+        "torii migrate",
     );
     assert_eq!(fixture.revision(), before);
 

@@ -133,3 +133,30 @@ fn revocation_list_ignores_whitespace() {
     }
     assert!(!ring.is_revoked(&TokenFamily::Zone, ""));
 }
+
+#[test]
+fn replaced_key_verifies_but_does_not_sign() {
+    use crate::token::{UserClaims, issue, verify_user};
+
+    let [imported, replaced, other] = [(); 3].map(|()| SigningKey::generate().unwrap());
+    let resources = [
+        key_secret("user-token-signing-key-1-replaced", &replaced),
+        key_secret("user-token-signing-key-1", &imported),
+    ];
+    let claims = UserClaims {
+        name: "jo".to_owned(),
+        groups: Vec::new(),
+    };
+    let (now, lifetime) = (jiff::Timestamp::now(), std::time::Duration::from_secs(60));
+    let is_valid = |ring: &KeyRing, key, serial| {
+        let token = issue(&claims, key, serial, now, lifetime).unwrap();
+        verify_user(&token, ring, now).is_ok()
+    };
+    let ring = KeyRing::from_resources(&resources);
+    assert!(is_valid(&ring, &imported, 1) && is_valid(&ring, &replaced, 1));
+    assert!(!is_valid(&ring, &other, 1) && !is_valid(&ring, &replaced, 0));
+    let (_, signing) = ring.signing_key(&TokenFamily::User).unwrap();
+    assert_eq!(signing.to_pem().unwrap(), imported.to_pem().unwrap());
+    let after_deletion = KeyRing::from_resources(&resources[1..]);
+    assert!(!is_valid(&after_deletion, &replaced, 1));
+}

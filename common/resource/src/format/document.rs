@@ -152,6 +152,17 @@ pub fn parse_documents(
     Ok(entries.collect())
 }
 
+/// Returns the 1-based line and the JSON of each document and list item, of whatever kind. The line
+/// is 0 in a JSON text.
+///
+/// # Errors
+/// Fails if the text is neither YAML nor JSON.
+pub fn parse_values(text: &str, file: &str) -> Result<Vec<(u64, serde_json::Value)>, FormatError> {
+    let documents = flatten_lists(yaml::parse(text, file)?);
+    let values = documents.map(|(_, parsed)| (parsed.line, parsed.node.to_json()));
+    Ok(values.collect())
+}
+
 /// Pairs each document with its index, expanding lists into their items.
 fn flatten_lists(documents: Vec<Parsed>) -> impl Iterator<Item = (usize, Parsed)> {
     let documents = documents.into_iter().enumerate();

@@ -78,6 +78,11 @@ fn only_torii_zones_get_public_user_token_key_and_revocations() {
             "public",
         ),
         (
+            "user-token-signing-key-1-replaced",
+            "global-user-token-signing-public-key-1-replaced",
+            "public",
+        ),
+        (
             "user-token-revocations",
             "global-user-token-revocations",
             "private",

@@ -1,0 +1,299 @@
+//! `torii migrate`.
+
+mod kuma_api;
+mod verify;
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, Subcommand};
+use reqwest::Url;
+use serde::Serialize;
+use torii_client::context::ConnectionFlags;
+use torii_client::{BatchResponse, ClientError, RestClient};
+use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
+use torii_resource::{Access, Mode, ResourceKey, registry};
+
+use super::{connect, manifests};
+use crate::error::{Exit, Failure};
+use crate::migrate::plan::{ImportOptions, ImportPlan, StoredResources};
+use crate::migrate::report::{MigrationReport, MigrationRow, MigrationStatus};
+use crate::migrate::source::{KumaDocument, parse_export};
+use crate::output::{OutputFormat, Terminal, print, print_document};
+
+const EXAMPLES: &str = "\
+Examples:
+  torii migrate --from http://localhost:5681 --dry-run   report on a running Kuma without writing
+  torii migrate --from https://kuma.example.com:5682 --from-ca-file kuma.crt --from-token-file admin.token
+  kumactl export --profile federation-with-policies | torii migrate -f -
+  torii migrate -f export.yaml --context east-2 --zone east
+                                                         import what was written in the Kuma zone east
+
+The report lists what is imported, what behaves differently, what is skipped and what seems to be missing. Then everything
+is written in one revision, or nothing is. The tokens and mesh certificates of both Kuma and Torii stay valid.
+
+Exit codes:
+  0  imported, or with --dry-run, would be imported
+  1  nothing was written: a resource is invalid or missing, or a request failed";
+
+/// Import the resources, CAs and signing keys of a Kuma 2.x installation
+#[derive(Args, Debug)]
+#[command(
+    after_help = EXAMPLES,
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
+    group = ArgGroup::new("source").required(true).args(["from", "files"])
+)]
+pub(crate) struct Migrate {
+    #[command(subcommand)]
+    command: Option<MigrateSubcommand>,
+
+    /// URL of Kuma's REST API, e.g. http://localhost:5681. Kuma is only read
+    #[arg(long, value_name = "URL")]
+    from: Option<Url>,
+
+    /// File with the token of a Kuma admin, which is needed to read secrets from another host
+    #[arg(long, value_name = "FILE", requires = "from")]
+    from_token_file: Option<PathBuf>,
+
+    /// Certificate of Kuma's REST API or of its CA (PEM) [default: the system's CAs]
+    #[arg(long, value_name = "FILE", requires = "from")]
+    from_ca_file: Option<PathBuf>,
+
+    /// Output of `kumactl export` or `kubectl get -o yaml`, a directory of such files, or - for
+    /// standard input (repeatable)
+    #[arg(short = 'f', long = "file", value_name = "FILE")]
+    files: Vec<PathBuf>,
+
+    /// Print the report without writing anything
+    #[arg(long)]
+    dry_run: bool,
+
+    /// Import the valid resources even if others are invalid
+    #[arg(long)]
+    skip_invalid: bool,
+
+    /// Import even if secrets, gateways or policies seem to be missing
+    #[arg(long)]
+    allow_missing: bool,
+
+    /// Import only this mesh and the resources that belong to no mesh (repeatable)
+    #[arg(long = "mesh", value_name = "MESH")]
+    meshes: Vec<String>,
+
+    /// When importing into a zone: the Kuma zone whose resources it gets [default: the one with the
+    /// same name]
+    #[arg(long, value_name = "ZONE")]
+    zone: Option<String>,
+
+    /// When importing into a zone: also import Dataplanes, for proxies that do not register themselves
+    #[arg(long)]
+    include_dataplanes: bool,
+
+    /// Kubernetes namespace of Kuma's control plane
+    #[arg(long, value_name = "NAMESPACE", default_value = SYSTEM_NAMESPACE)]
+    system_namespace: String,
+
+    /// Output format. JSON and YAML list every name
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
+    output: OutputFormat,
+
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+#[derive(Debug, Subcommand)]
+enum MigrateSubcommand {
+    Verify(verify::VerifyMigration),
+}
+
+#[derive(Serialize)]
+struct MigrateOutput<'a> {
+    /// The revision of the import, or `null` if nothing was written.
+    revision: Option<u64>,
+    report: Vec<MigrationRow<'a>>,
+}
+
+impl Migrate {
+    pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        if let Some(MigrateSubcommand::Verify(verify)) = self.command {
+            return verify.run(terminal).await;
+        }
+        let documents = self.read_source().await?;
+        let client = connect(&self.connection, terminal)?;
+        let options = self.options(&client).await?;
+        let stored = list_stored(&client, &options.mode).await?;
+        let mut plan = ImportPlan::new(&documents, &stored, &options);
+        let preview = dry_run(&client, &mut plan).await?;
+        let batch = plan.batch();
+        let report = plan.into_report(&preview);
+        if self.output == OutputFormat::Table {
+            print(&report.render(terminal.color_stdout))?;
+        }
+
+        let written = match (self.check(&report), batch) {
+            (Err(failure), _) => Err(failure),
+            (Ok(()), Some(batch)) if !self.dry_run => {
+                let applied = client.apply(batch, |_, _| String::new()).await;
+                applied.map(|it| Some(it.revision)).map_err(batch_failure)
+            }
+            (Ok(()), _) => Ok(None),
+        };
+        let imported = report.count(MigrationStatus::Imported);
+        match (self.output, &written) {
+            (OutputFormat::Table, Ok(Some(revision))) => {
+                print(&format!(
+                    "imported {imported} resources in revision {revision}"
+                ))?;
+            }
+            (OutputFormat::Table, Ok(None)) if imported == 0 => print("nothing to import")?,
+            (OutputFormat::Table, Ok(None)) => print("dry run: nothing was written")?,
+            (OutputFormat::Table, Err(_)) => {}
+            (format, _) => {
+                let output = MigrateOutput {
+                    revision: written.as_ref().ok().copied().flatten(),
+                    report: report.rows().collect(),
+                };
+                print_document(&output, format)?;
+            }
+        }
+        written.map(|_| Exit::Success)
+    }
+
+    async fn read_source(&self) -> Result<Vec<KumaDocument>, Failure> {
+        let documents = match &self.from {
+            Some(url) => {
+                let (ca, token) = (&self.from_ca_file, &self.from_token_file);
+                let api = kuma_api::KumaApi::new(url, ca.as_deref(), token.as_deref())?;
+                api.read_all(&self.system_namespace).await?
+            }
+            None => read_exports(&self.files, &self.system_namespace)?,
+        };
+        if documents.is_empty() {
+            let message = "no resources found; check that the export succeeded";
+            return Err(Failure::Other(message.to_owned()));
+        }
+        Ok(documents)
+    }
+
+    async fn options(&self, client: &RestClient) -> Result<ImportOptions, Failure> {
+        let status = client.status().await?;
+        let mode = match status.role.as_str() {
+            "zone" => Mode::Zone(status.name),
+            _ if self.zone.is_some() || self.include_dataplanes => {
+                return Err(Failure::Usage(
+                    "--zone and --include-dataplanes import into a zone; select one with --context"
+                        .to_owned(),
+                ));
+            }
+            _ => Mode::Global,
+        };
+        Ok(ImportOptions {
+            mode,
+            kuma_zone: self.zone.clone(),
+            meshes: self.meshes.clone(),
+            system_namespace: self.system_namespace.clone(),
+            include_dataplanes: self.include_dataplanes,
+            is_export: self.from.is_none(),
+        })
+    }
+
+    /// Fails if the report has a problem that the operator has not accepted.
+    fn check(&self, report: &MigrationReport) -> Result<(), Failure> {
+        let mut problems = Vec::new();
+        let invalid = report.count(MigrationStatus::Invalid);
+        if invalid > 0 && !self.skip_invalid {
+            problems.push(format!(
+                "{invalid} invalid; correct them in Kuma, or pass --skip-invalid"
+            ));
+        }
+        let missing = report.count(MigrationStatus::Missing);
+        if missing > 0 && !self.allow_missing {
+            problems.push(format!(
+                "{missing} missing; add them to the input, or pass --allow-missing"
+            ));
+        }
+        match problems.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::Other(format!(
+                "nothing was written, because of these resources:\n  {}",
+                problems.join("\n  ")
+            ))),
+        }
+    }
+}
+
+fn read_exports(files: &[PathBuf], system_namespace: &str) -> Result<Vec<KumaDocument>, Failure> {
+    let mut documents = Vec::new();
+    for (file, text) in manifests::read_files(files)? {
+        let parsed = parse_export(&file, &text, system_namespace);
+        documents.extend(parsed.map_err(|error| Failure::Other(error.to_string()))?);
+    }
+    Ok(documents)
+}
+
+async fn list_stored(client: &RestClient, mode: &Mode) -> Result<StoredResources, Failure> {
+    let mut stored = StoredResources::new();
+    for kind in registry::KINDS.iter().map(|kind| &kind.descriptor) {
+        if kind.access == Access::Internal || !kind.sync.writable_in(mode) {
+            continue;
+        }
+        for resource in client.list(kind, None).await? {
+            let field = |name| resource[name].as_str().unwrap_or_default();
+            let key = ResourceKey::new(kind.name, field("mesh"), field("name"));
+            stored.insert(key, resource);
+        }
+    }
+    Ok(stored)
+}
+
+/// Removes the resources that the control plane rejects from the plan, until it accepts the rest.
+async fn dry_run(client: &RestClient, plan: &mut ImportPlan<'_>) -> Result<BatchResponse, Failure> {
+    while let Some(batch) = plan.batch() {
+        let error = match client.apply_dry_run(batch, |_, _| String::new()).await {
+            Ok(preview) => return Ok(preview),
+            Err(error) => error,
+        };
+        let ClientError::Rejected(problem) = &error else {
+            return Err(error.into());
+        };
+        let errors = problem.parameters.iter().map(|invalid| {
+            let reason = match invalid.field.as_str() {
+                "" => invalid.reason.clone(),
+                field => format!("{field}: {}", invalid.reason),
+            };
+            (invalid.location.clone(), reason)
+        });
+        // An error of the control plane does not make a resource invalid.
+        if problem.status >= 500 || !plan.reject(errors) {
+            return Err(batch_failure(error));
+        }
+    }
+    Ok(BatchResponse::default())
+}
+
+fn batch_failure(error: ClientError) -> Failure {
+    match error.status() {
+        Some(413) => Failure::Other(format!(
+            "nothing was written, because the import is too large for one revision: {error}; import one mesh at a time with --mesh"
+        )),
+        _ => error.into(),
+    }
+}
+
+/// Returns a builder for a client that trusts `ca_file`, or else the system's CAs. It uses no proxy
+/// and follows no redirects.
+fn http_client(
+    url: &Url,
+    ca_file: Option<&std::path::Path>,
+) -> Result<reqwest::ClientBuilder, Failure> {
+    match (url.scheme(), ca_file) {
+        ("http", _) => Ok(torii_client::direct_client("")?),
+        ("https", Some(file)) => Ok(torii_client::direct_client(&manifests::read(file)?)?),
+        ("https", None) => Ok(reqwest::Client::builder()
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())),
+        _ => Err(Failure::Usage(format!(
+            "invalid URL {url}: it must start with http:// or https://"
+        ))),
+    }
+}

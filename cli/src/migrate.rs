@@ -1,0 +1,28 @@
+//! Decides what `torii migrate` imports from Kuma, and compares the answers of two gateways. No I/O.
+
+pub(crate) mod access_log;
+pub(crate) mod compare;
+mod credentials;
+mod differences;
+mod imported;
+mod missing;
+mod ownership;
+pub(crate) mod plan;
+pub(crate) mod report;
+pub(crate) mod requests;
+pub(crate) mod source;
+
+#[cfg(test)]
+mod tests;
+
+use serde_json::Value;
+
+/// Returns the items of a list, or none if the value is anything else.
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns a string, or an empty one if the value is anything else.
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -1,0 +1,116 @@
+//! Finds what an export seems to lack. Importing it anyway could replace a CA, invalidate tokens,
+//! remove gateways or widen access.
+
+use std::collections::BTreeSet;
+
+use torii_auth::TokenFamily;
+use torii_auth::keys::KeySecretRole;
+use torii_resource::{ResourceKey, secret_refs};
+
+use super::imported::ImportedResource;
+use super::plan::StoredResources;
+use super::report::{MigrationReport, MigrationStatus};
+use super::source::KumaDocument;
+use super::{items, text};
+
+const ADVICE: &str = "use --from URL of the global control plane, or `kumactl export --profile federation-with-policies`";
+
+/// Reports the secrets that the imported meshes need for their certificates and tokens.
+pub(super) fn report_credentials(resources: &[ImportedResource], report: &mut MigrationReport) {
+    let keys: BTreeSet<_> = resources.iter().map(ImportedResource::key).collect();
+    let mut needed = BTreeSet::new();
+    for mesh in resources.iter().filter(|mesh| mesh.kind() == "Mesh") {
+        let name = &mesh.key().name;
+        let dataplane = TokenFamily::Dataplane { mesh: name.clone() };
+        needed.extend([TokenFamily::User, TokenFamily::Zone, dataplane]);
+        // A secret of the same name in Torii may hold another CA.
+        for secret in secret_refs::referenced_by(mesh.key(), &mesh.parsed.spec).into_keys() {
+            let key = ResourceKey::new("Secret", name, &secret);
+            if !keys.contains(&key) {
+                let detail = format!("the mesh's certificates would not stay valid; {ADVICE}");
+                report.add(MigrationStatus::Missing, &key, detail);
+            }
+        }
+    }
+    for key in keys {
+        if let Some((family, KeySecretRole::Signing(_))) = TokenFamily::from_resource_key(key) {
+            needed.remove(&family);
+        }
+    }
+    for family in needed {
+        let detail = format!("the tokens that it signed would not stay valid; {ADVICE}");
+        report.add(MigrationStatus::Missing, &family.signing_key(1), detail);
+    }
+}
+
+/// Reports the resources that others in an export refer to, and the kinds that the default profile of
+/// `kumactl export` omits. `documents` includes the skipped ones.
+pub(super) fn report_omissions(
+    documents: &[KumaDocument],
+    resources: &[ImportedResource],
+    stored: &StoredResources,
+    report: &mut MigrationReport,
+) {
+    let keys = documents.iter().map(|document| &document.key);
+    let keys: BTreeSet<_> = keys.chain(stored.keys()).collect();
+    let gateways = keys.iter().filter(|key| key.kind.as_str() == "MeshGateway");
+    let meshes_with_gateway: BTreeSet<_> = gateways.map(|key| &key.mesh).collect();
+    let has_omitted_kinds = documents.iter().any(|document| {
+        let fields = ["targetRef", "to", "from", "rules", "default"];
+        let is_policy = (fields.iter()).any(|field| document.spec().get(field).is_some());
+        is_policy || document.kind() == "MeshGateway"
+    });
+    if documents.iter().all(KumaDocument::lacks_labels) {
+        let detail = "the input has no labels, such as kuma.io/effect: shadow. A Universal Kuma exports them only with --format universal";
+        for mesh in resources.iter().filter(|mesh| mesh.kind() == "Mesh") {
+            report.add(MigrationStatus::Warning, mesh.key(), detail);
+        }
+    }
+    let mut add = |key: ResourceKey, effect: &str| {
+        let detail = format!("{effect}; {ADVICE}");
+        report.add(MigrationStatus::Missing, &key, detail);
+    };
+    for resource in resources {
+        let ResourceKey { mesh, name, .. } = resource.key();
+        let target = &resource.spec()["targetRef"];
+        let gateway = ResourceKey::new("MeshGateway", mesh, text(&target["name"]));
+        match resource.kind() {
+            "Mesh" if !has_omitted_kinds => add(
+                ResourceKey::new("Mesh*", name, "*"),
+                "the input has no MeshGateway and no targetRef policy, which the default profile omits",
+            ),
+            "Mesh" => {}
+            "MeshGatewayRoute" if !meshes_with_gateway.contains(mesh) => add(
+                ResourceKey::new("MeshGateway", mesh, "*"),
+                "the mesh has MeshGatewayRoutes but no MeshGateway",
+            ),
+            _ if target["kind"] == "MeshGateway"
+                && !gateway.name.is_empty()
+                && !items(&resource.spec()["to"]).is_empty()
+                && !keys.contains(&gateway) =>
+            {
+                add(gateway, "routes or policies select it");
+            }
+            _ => {
+                for secret in referenced_secrets(resource) {
+                    let key = ResourceKey::new("Secret", mesh, &secret);
+                    if !keys.contains(&key) {
+                        add(key, &format!("{} refers to it", resource.key()));
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn referenced_secrets(resource: &ImportedResource) -> Vec<String> {
+    if !resource.parsed.kind.descriptor.is_opaque() {
+        let secrets = secret_refs::referenced_by(resource.key(), &resource.parsed.spec);
+        return secrets.into_keys().collect();
+    }
+    // `referenced_by` returns every string of a JSON spec. Only a MeshExternalService has these.
+    let sources = resource.spec()["tls"]["verification"].as_object();
+    let sources = sources.into_iter().flat_map(|sources| sources.values());
+    let names = sources.filter_map(|source| source["secret"].as_str());
+    names.map(str::to_owned).collect()
+}

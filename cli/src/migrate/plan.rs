@@ -1,0 +1,247 @@
+//! Turns Kuma's documents into one batch for Torii, and reports on each of them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use torii_client::BatchResponse;
+use torii_resource::defaults::default_policies;
+use torii_resource::format::Strictness;
+use torii_resource::json_kind::UNKNOWN_FIELD;
+use torii_resource::labels::ORIGIN_ZONE;
+use torii_resource::meta::label;
+use torii_resource::{Mode, ResourceKey, registry};
+
+use super::imported::{self, ImportedResource};
+use super::report::{MigrationReport, MigrationStatus};
+use super::source::KumaDocument;
+use super::{credentials, differences, missing, ownership};
+
+/// Kinds whose absence can let requests through.
+const ACCESS_KINDS: [&str; 4] = [
+    "MeshPassthrough",
+    "MeshTLS",
+    "MeshTrafficPermission",
+    "TrafficPermission",
+];
+
+/// What Torii has before the import, in Universal format.
+pub(crate) type StoredResources = BTreeMap<ResourceKey, Value>;
+
+/// What to import, and into which control plane.
+#[derive(Clone, Debug)]
+pub(crate) struct ImportOptions {
+    pub(crate) mode: Mode,
+    /// The Kuma zone whose resources a Torii zone gets, if its name is different.
+    pub(crate) kuma_zone: Option<String>,
+    /// The meshes to import. Empty means all.
+    pub(crate) meshes: Vec<String>,
+    pub(crate) system_namespace: String,
+    pub(crate) include_dataplanes: bool,
+    /// Whether the documents come from files, which may lack resources, instead of Kuma's API.
+    pub(crate) is_export: bool,
+}
+
+/// An import that has not been written.
+pub(crate) struct ImportPlan<'a> {
+    documents: &'a [KumaDocument],
+    stored: &'a StoredResources,
+    options: &'a ImportOptions,
+    is_multi_zone: bool,
+    resources: Vec<ImportedResource>,
+    /// Why the import adds a resource that Kuma does not have.
+    added: BTreeMap<ResourceKey, String>,
+    report: MigrationReport,
+}
+
+impl<'a> ImportPlan<'a> {
+    /// Validates each document on its own. The control plane checks the rest in a dry run.
+    pub(crate) fn new(
+        documents: &'a [KumaDocument],
+        stored: &'a StoredResources,
+        options: &'a ImportOptions,
+    ) -> Self {
+        let mut plan = Self {
+            documents,
+            stored,
+            options,
+            is_multi_zone: ownership::is_multi_zone(documents),
+            resources: Vec::new(),
+            added: BTreeMap::new(),
+            report: MigrationReport::default(),
+        };
+        // Of equally specific source/destination policies the newest wins, then the first by name
+        // (policies §1.4). A batch creates its resources in order.
+        let mut ordered: Vec<_> = documents.iter().collect();
+        ordered.sort_by_key(|document| (document.created, Reverse(&document.key.name)));
+        let mut seen: BTreeMap<_, &KumaDocument> = BTreeMap::new();
+        let mut invalid = BTreeMap::new();
+        for document in ordered {
+            let key = &document.key;
+            if let Some(reason) = ownership::skip_reason(document, options, plan.is_multi_zone) {
+                plan.report.add(MigrationStatus::Skipped, key, reason);
+                continue;
+            }
+            let added = match seen.insert(key, document) {
+                _ if document.kind().is_empty() => Err("is not a resource".to_owned()),
+                Some(other) if other.value == document.value => Ok(()),
+                Some(other) => Err(format!("differs from the one in {}", other.location)),
+                None => plan.add(document),
+            };
+            if let Err(reason) = added {
+                let reason = format!("{}: {reason}", document.location);
+                let reasons: &mut Vec<_> = invalid.entry(key.clone()).or_default();
+                reasons.push(reason);
+            }
+        }
+        plan.remove_invalid(&invalid);
+        plan
+    }
+
+    fn add(&mut self, document: &KumaDocument) -> Result<(), String> {
+        let (key, mode) = (&document.key, &self.options.mode);
+        if registry::by_name(document.kind()).is_none() {
+            return self.archive(document, "unknown kind, which has no effect");
+        }
+        let (mut resource, unknown) =
+            ImportedResource::convert(document, self.stored.get(key), mode)?;
+        if let Some(kept) = credentials::merge(&mut resource, self.stored, mode)? {
+            let reason = "Torii's own key, so that the tokens that it signed stay valid";
+            self.added.insert(kept.key().clone(), reason.to_owned());
+            self.resources.push(kept);
+        }
+        self.resources.push(resource);
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        self.archive(
+            document,
+            &format!("imported without {}", unknown.join("; ")),
+        )
+    }
+
+    /// Keeps a document that Torii cannot store in full as a resource.
+    fn archive(&mut self, document: &KumaDocument, problem: &str) -> Result<(), String> {
+        let archive = ImportedResource::archive(document, &self.options.mode)?;
+        let detail = format!("{problem}; kept as received in {}", archive.key());
+        (self.report).add(MigrationStatus::Unknown, &document.key, detail);
+        let reason = "a document with an unknown kind or field, as received".to_owned();
+        self.added.insert(archive.key().clone(), reason);
+        self.resources.push(archive);
+        Ok(())
+    }
+
+    /// Removes the resources that the control plane rejects, given as pairs of a resource and a reason.
+    /// Returns whether there were any.
+    pub(crate) fn reject(&mut self, errors: impl Iterator<Item = (String, String)>) -> bool {
+        let keys = self.resources.iter().map(ImportedResource::key);
+        let keys: BTreeMap<_, _> = keys.map(|key| (key.to_string(), key)).collect();
+        let mut invalid: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (resource, reason) in errors {
+            if let Some(&key) = keys.get(&resource) {
+                invalid.entry(key.clone()).or_default().push(reason);
+            }
+        }
+        self.remove_invalid(&invalid);
+        !invalid.is_empty()
+    }
+
+    fn remove_invalid(&mut self, invalid: &BTreeMap<ResourceKey, Vec<String>>) {
+        for (key, reasons) in invalid {
+            let mut detail = reasons.join("; ");
+            if ACCESS_KINDS.contains(&key.kind.as_str()) {
+                detail.push_str(". Skipping it can widen access");
+            }
+            self.report.add(MigrationStatus::Invalid, key, detail);
+        }
+        self.resources.retain(|resource| {
+            let key = resource.key();
+            // Torii may have a mesh of that name, without mTLS and open to everyone.
+            if invalid.contains_key(&ResourceKey::new("Mesh", "", &key.mesh)) {
+                let reason = "its Mesh is invalid";
+                self.report.add(MigrationStatus::Skipped, key, reason);
+                return false;
+            }
+            !invalid.contains_key(key)
+        });
+    }
+
+    /// Returns the request body, or `None` if there is nothing to write.
+    pub(crate) fn batch(&self) -> Option<String> {
+        let items = self.resources.iter().map(|resource| &resource.document);
+        let items: Vec<_> = items.collect();
+        (!items.is_empty()).then(|| json!({ "items": items }).to_string())
+    }
+
+    /// Completes the report with the result of a dry run of [`batch`](Self::batch).
+    pub(crate) fn into_report(mut self, preview: &BatchResponse) -> MigrationReport {
+        let mut warnings: BTreeSet<_> = preview.warnings.iter().cloned().collect();
+        for (resource, outcome) in self.resources.iter().zip(&preview.outcomes) {
+            let key = resource.key();
+            let detail = match (self.added.get(key), outcome.outcome.as_str()) {
+                (Some(reason), _) => reason,
+                (_, "updated") => "replaces the one in Torii",
+                (_, "unchanged") => "is already in Torii",
+                _ => "",
+            };
+            self.report.add(MigrationStatus::Imported, key, detail);
+            // The control plane sends only the first warnings.
+            let own = resource.parsed.kind.warnings(&resource.parsed.spec);
+            let own = own.into_iter().flatten();
+            warnings.extend(own.map(|warning| format!("{key}: {warning}")));
+        }
+        self.report_warnings(&warnings);
+        let report = &mut self.report;
+        if self.options.mode == Mode::Global {
+            missing::report_credentials(&self.resources, report);
+            if self.options.is_export {
+                missing::report_omissions(self.documents, &self.resources, self.stored, report);
+            }
+        }
+        let is_synced = self.is_multi_zone && self.options.mode == Mode::Global;
+        differences::report(self.documents, &self.resources, is_synced, report);
+        self.report_stored();
+        self.report
+    }
+
+    fn report_warnings(&mut self, warnings: &BTreeSet<String>) {
+        let keys = self.resources.iter().map(ImportedResource::key);
+        let keys: BTreeMap<_, _> = keys.map(|key| (key.to_string(), key)).collect();
+        let no_resource = ResourceKey::new("", "", "");
+        for warning in warnings {
+            let named = warning.split_once(": ");
+            let named = named.and_then(|(key, detail)| Some((*keys.get(key)?, detail)));
+            let (key, detail) = named.unwrap_or((&no_resource, warning));
+            let status = match detail.ends_with(UNKNOWN_FIELD) {
+                true => MigrationStatus::Unknown,
+                false => MigrationStatus::Warning,
+            };
+            self.report.add(status, key, detail);
+        }
+    }
+
+    /// Reports what Torii has in the imported meshes and Kuma does not.
+    fn report_stored(&mut self) {
+        let keys: BTreeSet<_> = self.resources.iter().map(ImportedResource::key).collect();
+        for (key, stored) in self.stored {
+            if !keys.contains(&ResourceKey::new("Mesh", "", &key.mesh))
+                || keys.contains(key)
+                || key.kind.as_str() == "Secret"
+                || stored["labels"][label::ORIGIN] == ORIGIN_ZONE
+            {
+                continue;
+            }
+            let is_default = imported::parse(stored, Strictness::Lenient).is_ok_and(|stored| {
+                default_policies(&key.mesh, &[]).contains(&(stored.key, stored.spec))
+            });
+            let (status, detail) = match is_default {
+                true => (MigrationStatus::Removed, "is a default policy of Torii"),
+                false => (
+                    MigrationStatus::Differs,
+                    "is in Torii but not in the import, and stays in effect",
+                ),
+            };
+            self.report.add(status, key, detail);
+        }
+    }
+}

@@ -1,0 +1,312 @@
+//! Tests of import plans, derived requests and comparisons.
+
+use http::{HeaderMap, StatusCode};
+use serde_json::{Value, json};
+use torii_client::{BatchResponse, DocumentOutcome};
+use torii_resource::{Mode, ResourceKey};
+
+use super::compare::{GatewayAnswer, compare};
+use super::imported::{secret, secret_data};
+use super::plan::{ImportOptions, ImportPlan, StoredResources};
+use super::source::parse_export;
+use super::{access_log, items, requests, text};
+
+const MESH: &str = "{type: Mesh, name: default}";
+const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
+    conf: {listeners: [{port: 8080, protocol: HTTP, hostname: '*.example.com'}]}}";
+const TIMEOUT_SPEC: &str =
+    "spec: {targetRef: {kind: Mesh}, to: [{targetRef: {kind: Mesh}, default: {idleTimeout: 1s}}]}";
+
+struct Imported {
+    batch: Vec<Value>,
+    /// `Status Kind name: detail`
+    rows: Vec<String>,
+}
+
+impl Imported {
+    fn names(&self) -> Vec<&str> {
+        self.batch.iter().map(|item| text(&item["name"])).collect()
+    }
+
+    fn find(&self, name: &str) -> &Value {
+        self.batch.iter().find(|item| item["name"] == name).unwrap()
+    }
+
+    fn has(&self, start: &str, detail: &str) -> bool {
+        (self.rows.iter()).any(|row| row.starts_with(start) && row.contains(detail))
+    }
+
+    #[track_caller]
+    fn assert_row(&self, start: &str, detail: &str) {
+        assert!(self.has(start, detail), "{start}: {:#?}", self.rows);
+    }
+}
+
+fn import_into(mode: Mode, documents: &[&str], stored: &StoredResources) -> Imported {
+    let documents = parse_export("e.yaml", &documents.join("\n---\n"), "kuma-system").unwrap();
+    let options = ImportOptions {
+        mode,
+        kuma_zone: Some("east".to_owned()),
+        meshes: Vec::new(),
+        system_namespace: "kuma-system".to_owned(),
+        include_dataplanes: false,
+        is_export: true,
+    };
+    let plan = ImportPlan::new(&documents, stored, &options);
+    let batch: Value = serde_json::from_str(plan.batch().as_deref().unwrap_or("{}")).unwrap();
+    let batch = items(&batch["items"]).to_vec();
+    let report = plan.into_report(&BatchResponse {
+        outcomes: vec![DocumentOutcome::default(); batch.len()],
+        ..BatchResponse::default()
+    });
+    let rows = report.rows().flat_map(|row| {
+        let names = row.names.iter();
+        names.map(move |name| format!("{:?} {} {name}: {}", row.status, row.kind, row.detail))
+    });
+    let rows = rows.collect();
+    Imported { batch, rows }
+}
+
+fn import(documents: &[&str]) -> Imported {
+    import_into(Mode::Global, documents, &StoredResources::new())
+}
+
+fn timeout(name: &str, labels: &str) -> String {
+    format!(
+        "{{type: MeshTimeout, mesh: default, name: {name}, labels: {{{labels}}}, {TIMEOUT_SPEC}}}"
+    )
+}
+
+#[test]
+fn single_zone_resources_move_to_global_without_zone_labels() {
+    let labels = "kuma.io/origin: zone, kuma.io/zone: default, kuma.io/env: universal, team: a";
+    let imported = import(&[MESH, &timeout("slow", labels)]);
+    assert_eq!(imported.find("slow")["labels"], json!({"team": "a"}));
+    let skipped = &imported.find("default")["skipCreatingInitialPolicies"];
+    assert_eq!(*skipped, json!(["*"]));
+}
+
+#[test]
+fn zone_policy_goes_only_to_its_zone_under_its_own_name() {
+    // As the federation profiles print them: without the origin label.
+    let copy = |zone| {
+        let labels = format!("kuma.io/display-name: {zone}-own, kuma.io/zone: {zone}");
+        timeout(&format!("{zone}-own-2b4c5d6f7v8w9x2z"), &labels)
+    };
+    let documents = [copy("east"), copy("west"), timeout("shared", "")];
+    let documents = documents.each_ref().map(String::as_str);
+    let global = import(&documents);
+    assert_eq!(global.names(), ["shared"]);
+    global.assert_row("Skipped MeshTimeout default/west-own", "--zone west");
+    let zone = Mode::Zone("east-2".to_owned());
+    let zone = import_into(zone, &documents, &StoredResources::new());
+    assert_eq!(zone.names(), ["east-own"]);
+    assert_eq!(zone.batch[0]["labels"], json!({"kuma.io/origin": "zone"}));
+}
+
+#[test]
+fn kubectl_list_is_read_unedited() {
+    let list = format!(
+        "apiVersion: v1\nkind: List\nitems:
+- {{apiVersion: kuma.io/v1alpha1, kind: Mesh, metadata: {{name: shop, uid: a, resourceVersion: '7'}}}}
+- {{apiVersion: kuma.io/v1alpha1, kind: MeshTimeout, {TIMEOUT_SPEC}, metadata: {{name: all, namespace: kuma-system,
+    labels: {{kuma.io/mesh: shop, kuma.io/origin: zone}}}}}}
+- {{apiVersion: kuma.io/v1alpha1, kind: MeshTimeout, {TIMEOUT_SPEC}, metadata: {{name: own, namespace: sales}}}}
+- {{apiVersion: v1, kind: Secret, type: system.kuma.io/secret, data: {{value: YQ==}},
+    metadata: {{name: cert, namespace: kuma-system, labels: {{kuma.io/mesh: shop}}}}}}
+- {{apiVersion: v1, kind: Secret, type: Opaque, metadata: {{name: other, namespace: kuma-system}}}}
+- {{apiVersion: kuma.io/v1alpha1, kind: DataplaneInsight, mesh: shop, metadata: {{name: a, namespace: sales}}}}
+- {{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {{name: r, namespace: sales}}}}"
+    );
+    let imported = import(&[&list]);
+    assert_eq!(imported.names(), ["shop", "cert", "all"]);
+    assert_eq!(imported.find("cert")["mesh"], "shop");
+    imported.assert_row("Skipped MeshTimeout default/own", "apply its manifest");
+    imported.assert_row("Skipped HTTPRoute r", "Gateway API");
+}
+
+#[test]
+fn copy_without_labels_is_not_made_global() {
+    let object = |name| {
+        let metadata = format!("{{name: {name}, creationTimestamp: '2026-01-01T00:00:00Z'}}");
+        format!(
+            "{{apiVersion: kuma.io/v1alpha1, kind: MeshTimeout, metadata: {metadata}, {TIMEOUT_SPEC}}}"
+        )
+    };
+    let imported = import(&[&object("own-fc945x4f4v6728xw"), &object("shared")]);
+    assert_eq!(imported.names(), ["shared"]);
+    imported.assert_row("Skipped MeshTimeout default/own", "--format universal");
+}
+
+#[test]
+fn policies_keep_their_order_of_creation() {
+    let policy = |name, year| {
+        format!(
+            "{{type: TrafficLog, mesh: default, name: {name}, creationTime: '{year}-01-01T00:00:00Z', \
+             sources: [{{match: {{kuma.io/service: '*'}}}}], destinations: [{{match: {{kuma.io/service: '*'}}}}]}}"
+        )
+    };
+    let imported = import(&[&policy("a", 2025), &policy("b", 2023), &policy("c", 2024)]);
+    assert_eq!(imported.names(), ["b", "c", "a"]);
+}
+
+#[test]
+fn keys_and_revocations_of_both_products_are_kept() {
+    let key = |name| ResourceKey::new("GlobalSecret", "", name);
+    let names = ["user-token-signing-key-1", "user-token-revocations"];
+    let stored = names.map(|name| (key(name), secret(&key(name), b"torii")));
+    let documents = names.map(|name| secret(&key(name), b"kuma").to_string());
+    let documents = documents.each_ref().map(String::as_str);
+    let imported = import_into(Mode::Global, &documents, &stored.into());
+    let data = |name| secret_data(imported.find(name));
+    assert_eq!(data("user-token-signing-key-1"), b"kuma");
+    assert_eq!(data("user-token-signing-key-1-replaced"), b"torii");
+    assert_eq!(data("user-token-revocations"), b"kuma,torii");
+}
+
+#[test]
+fn incomplete_export_is_reported() {
+    let imported = import(&[
+        "{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}",
+        "{type: MeshGatewayRoute, mesh: default, name: r, selectors: [{match: {kuma.io/service: edge}}], conf: {http: {rules: \
+         [{matches: [{path: {match: PREFIX, value: /}}], backends: [{destination: {kuma.io/service: a}}]}]}}}",
+    ]);
+    for missing in [
+        "Secret default/default.ca-builtin-key-ca",
+        "Secret default/dataplane-token-signing-key-default-1",
+        "GlobalSecret zone-token-signing-key-1",
+        "MeshGateway default/*",
+        "Mesh* default/*",
+    ] {
+        imported.assert_row(&format!("Missing {missing}"), "federation-with-policies");
+    }
+}
+
+#[test]
+fn invalid_mesh_is_named_and_takes_its_resources_along() {
+    let mesh = "type: Mesh\nname: default\nmtls: {enabledBackend: none}";
+    let imported = import(&[GATEWAY, mesh]);
+    assert!(imported.batch.is_empty());
+    imported.assert_row(
+        "Invalid Mesh default",
+        "e.yaml, line 3: mtls.enabledBackend",
+    );
+    imported.assert_row("Skipped MeshGateway", "its Mesh is invalid");
+}
+
+#[test]
+fn unknown_kinds_and_fields_are_listed_and_kept() {
+    let future = json!({"type": "MeshFuture", "mesh": "default", "name": "a", "spec": {"x": 1}});
+    let imported = import(&[
+        &future.to_string(),
+        "{type: Mesh, name: default, quantum: true}",
+        &timeout("slow", "").replace("idleTimeout", "quantum: 1, idleTimeout"),
+    ]);
+    imported.assert_row(
+        "Unknown MeshFuture default/a",
+        "GlobalSecret migrated.meshfuture-",
+    );
+    imported.assert_row("Unknown Mesh default", "quantum");
+    imported.assert_row("Unknown MeshTimeout default/slow", "default.quantum");
+    assert_eq!(
+        imported.find("slow")["spec"]["to"][0]["default"]["quantum"],
+        1
+    );
+    let mut archived = imported.batch.iter().map(secret_data);
+    assert!(archived.any(|data| data == future.to_string().as_bytes()));
+}
+
+#[test]
+fn differences_depend_on_the_rest_of_the_installation() {
+    let route = "{type: MeshHTTPRoute, mesh: default, name: r, spec: {targetRef: {kind: Mesh}, to: [{targetRef: \
+        {kind: MeshService, name: a}, rules: [{matches: [{path: {type: PathPrefix, value: /}}], default: {}}]}]}}";
+    let differs = |documents: &[&str]| {
+        let imported = import(documents);
+        ["only to sidecars", "own zone"].map(|it| imported.has("Differs MeshHTTPRoute", it))
+    };
+    assert_eq!(differs(&[route]), [false, false]);
+    assert_eq!(differs(&[route, GATEWAY]), [true, false]);
+    assert_eq!(differs(&[route, "{type: Zone, name: east}"]), [false, true]);
+}
+
+#[test]
+fn requests_satisfy_matches_and_are_safe() {
+    let routes = r"
+type: MeshHTTPRoute
+name: new
+spec:
+  to:
+    - targetRef: {kind: Mesh}
+      hostnames: [shop.test]
+      rules:
+        - matches:
+            - path: {type: RegularExpression, value: '^/v\d{2}/(cart|order)s?$'}
+              queryParams: [{type: Exact, name: q, value: a b}]
+              headers: [{type: Present, name: x-a}, {type: Absent, name: x-b}]
+            - {method: DELETE, path: {type: Exact, value: /all}}
+---
+type: MeshGatewayRoute
+name: old
+conf: {http: {rules: [{matches: [{method: HEAD, path: {match: PREFIX, value: /api}}]}]}}";
+    let documents = parse_export("", &format!("{routes}\n---\n{GATEWAY}"), "").unwrap();
+    let list = requests::from_routes(&documents);
+    let requests: Vec<_> = list.requests.iter().map(ToString::to_string).collect();
+    let matching = [
+        "GET shop.test/v00/cart?q=a%20b [x-a: torii-verify]",
+        "HEAD torii-verify.example.com/api",
+    ];
+    assert_eq!(requests[..2], matching);
+    assert!(requests.contains(&"HEAD torii-verify.example.com/apitorii-verify".to_owned()));
+    assert!(!requests.iter().any(|request| request.contains("/all")));
+    let reason = "MeshHTTPRoute default/new: DELETE is not a safe method";
+    assert_eq!(list.not_covered, [reason]);
+}
+
+#[test]
+fn access_log_gives_safe_requests_by_frequency() {
+    let log = r#"[t] default "GET /kuma?a=1 HTTP/1.1" 200 - 0 5 1 1 "-" "curl" "-" "id" "k.test" "edge" "web" "10.0.0.1" "10.0.0.2:80"
+[t] "HEAD /envoy HTTP/2" 200 - 0 5 1 1 "-" "curl" "id" "e.test" "10.0.0.2:80"
+10.0.0.1 - - [t] "GET /nginx HTTP/1.1" 200 5 "-" "curl"
+{"method": "OPTIONS", "path": "/json", "authority": "j.test"}
+{"method": "OPTIONS", "path": "/json", "authority": "j.test"}
+{"method": "POST", "path": "/pay"}
+[t] "GET http://elsewhere.test/ HTTP/1.1" 400"#;
+    let list = access_log::from_lines(log.lines().map(str::to_owned));
+    let requests: Vec<_> = list.requests.iter().map(ToString::to_string).collect();
+    let expected = [
+        "OPTIONS j.test/json",
+        "GET /nginx",
+        "GET k.test/kuma?a=1",
+        "HEAD e.test/envoy",
+    ];
+    assert_eq!(requests, expected);
+    assert_eq!(list.not_covered.len(), 2);
+}
+
+#[test]
+fn comparison_tells_differences_from_variation() {
+    let answers = |bodies: &str| -> Vec<_> {
+        let answer = |body: &str| match body {
+            "closed" => GatewayAnswer::failed(body),
+            _ => {
+                let status = body.parse().unwrap_or(StatusCode::OK);
+                GatewayAnswer::new(status, &HeaderMap::new(), body.as_bytes(), 80, &[])
+            }
+        };
+        bodies.split(' ').map(answer).collect()
+    };
+    for (old, new, differing, varying) in [
+        ("a b", "b a", "", ""),
+        ("a a", "b b", "body", ""),
+        ("a a", "a b", "body", ""),
+        ("a b", "c c", "body", ""),
+        ("a b", "c d", "", "body"),
+        ("a b", "a 503", "status", ""),
+        ("closed", "closed", "status", ""),
+    ] {
+        let found = compare(&answers(old), &answers(new));
+        let parts: String = found.differences.into_iter().map(|it| it.part).collect();
+        let found = (&*parts, &*found.varying.concat());
+        assert_eq!(found, (differing, varying), "{old} / {new}");
+    }
+}
