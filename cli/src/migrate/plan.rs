@@ -232,7 +232,8 @@ impl<'a> ImportPlan<'a> {
                 continue;
             }
             let is_default = imported::parse(stored, Strictness::Lenient).is_ok_and(|stored| {
-                default_policies(&key.mesh, &[]).contains(&(stored.key, stored.spec))
+                stored.labels.is_empty()
+                    && default_policies(&key.mesh, &[]).contains(&(stored.key, stored.spec))
             });
             let (status, detail) = match is_default {
                 true => (MigrationStatus::Removed, "is a default policy of Torii"),

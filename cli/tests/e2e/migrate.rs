@@ -18,6 +18,11 @@ const ROUTES: usize = 1_500;
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
     conf: {listeners: [{port: 8080, protocol: HTTP}]}}";
 
+/// Equal to the default of Torii's that the first targetRef policy deletes.
+const KUMA_DEFAULT_ROUTE: &str = "{type: TrafficRoute, mesh: default, name: route-all-default, \
+    sources: [{match: {kuma.io/service: '*'}}], destinations: [{match: {kuma.io/service: '*'}}], \
+    conf: {loadBalancer: {roundRobin: {}}, destination: {kuma.io/service: '*'}}}";
+
 fn route(index: usize) -> String {
     format!(
         "{{type: MeshGatewayRoute, mesh: default, name: r{index}, selectors: [{{match: {{kuma.io/service: edge}}}}], conf: {{http: \
@@ -31,6 +36,7 @@ fn export() -> String {
     let mut documents = vec![
         "{type: Mesh, name: default}".to_owned(),
         GATEWAY.to_owned(),
+        KUMA_DEFAULT_ROUTE.to_owned(),
         format!("{{type: GlobalSecret, name: user-token-signing-key-1, data: '{key}'}}"),
         format!("{{type: GlobalSecret, name: zone-token-signing-key-1, data: '{key}'}}"),
         format!("{{type: Secret, name: dataplane-token-signing-key-default-1, data: '{key}'}}"),
@@ -84,6 +90,10 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
     let deleted = changes.iter().filter(|it| it.outcome == "deleted").count();
     assert_eq!(removed, deleted);
     assert_eq!(count("TrafficPermission").await + count("Timeout").await, 0);
+
+    let policy = "{type: MeshTimeout, name: t, spec: {to: [{targetRef: {kind: Mesh}, default: {idleTimeout: 1h}}]}}";
+    playground.apply(policy).await.unwrap();
+    assert_eq!(count("TrafficRoute").await, 1);
 
     let zone = playground.layout().zone_context("east");
     let zone = format!("--config-file {}", zone.display());

@@ -89,9 +89,12 @@ pub fn default_policies(mesh: &str, skip: &[String]) -> Vec<(ResourceKey, Bytes)
 pub const DEFAULT_POLICY_REVISION: Revision = Revision(1);
 
 /// Returns whether `stored` is a default policy that the control plane created, and that still has
-/// the `spec` from [`default_policies`].
+/// the `spec` from [`default_policies`]. A write adds the mesh label, so a policy that was imported
+/// over an equal default is the user's own.
 pub fn is_unmodified(stored: &Resource, spec: &Bytes) -> bool {
-    stored.spec == *spec && stored.created.revision == DEFAULT_POLICY_REVISION
+    stored.spec == *spec
+        && stored.labels.is_empty()
+        && stored.created.revision == DEFAULT_POLICY_REVISION
 }
 
 /// Returns the default policies that must go when a resource is written, because a mesh that uses
