@@ -5,6 +5,7 @@
 //! it shares with them are in `torii-proto` and `torii-kds`.
 
 mod admission;
+mod adoption;
 mod bootstrap;
 pub mod ca_rotation;
 mod ca_state;

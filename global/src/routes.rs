@@ -70,6 +70,7 @@ pub fn openapi() -> serde_json::Value {
 /// [`GlobalRouteState`] and `Members` extensions.
 pub(crate) fn global_routes() -> Routes {
     routes()
+        .merge(crate::adoption::routes())
         .merge(restore::routes())
         .merge(members::routes())
         .merge(inspect::routes())

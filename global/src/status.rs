@@ -7,3 +7,4 @@ pub(crate) mod out_of_scope;
 pub(crate) mod peer_watch;
 pub(crate) mod propagation;
 pub(crate) mod raft;
+mod zone_document;

@@ -5,13 +5,17 @@ mod authn;
 mod checkpoint_throttle;
 mod encode;
 mod global_to_zone;
+mod hold;
 mod ingest;
 mod ingress_filter;
+mod kuma_proxies;
+mod kuma_queries;
 mod latency;
 mod mesh_placement;
 mod query_stream;
 mod recovery;
 mod registry;
+mod rejection;
 mod resync;
 mod scope_filter;
 mod secret_filter;
@@ -28,6 +32,7 @@ mod zone_type;
 mod zone_view;
 
 pub(crate) use encode::Encoder;
+pub(crate) use hold::{adopt, report_hold};
 pub(crate) use mesh_placement::{
     create_marker, may_end_placement, placement_keys, reconcile_placements,
 };

@@ -8,6 +8,8 @@ mod attestation;
 mod connect;
 mod global_to_zone;
 mod ingest;
+mod insights;
+mod kuma_admin;
 mod query_stream;
 mod standby_fallback;
 mod status_stream;

@@ -267,6 +267,7 @@ impl Components {
             handle.status(),
             snapshots.clone(),
             status_table.clone(),
+            certificates.clone(),
         );
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
         let server_info = Arc::new(ServerInfo::for_current_process(&config.name));

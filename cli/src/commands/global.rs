@@ -7,6 +7,7 @@ use crate::error::{Exit, Failure};
 use crate::output::Terminal;
 
 mod accept_kuma_zone;
+mod adopt_zone;
 mod ca;
 mod compact;
 mod finalize_upgrade;
@@ -38,6 +39,7 @@ enum GlobalSubcommand {
     Compact(compact::Compact),
     FinalizeUpgrade(finalize_upgrade::FinalizeUpgrade),
     AcceptKumaZone(accept_kuma_zone::AcceptKumaZone),
+    AdoptZone(adopt_zone::AdoptZone),
     AdminToken(GlobalAdminToken),
 }
 
@@ -53,6 +55,7 @@ impl Global {
             GlobalSubcommand::Compact(compact) => compact.run(terminal).await,
             GlobalSubcommand::FinalizeUpgrade(finalize) => finalize.run(terminal).await,
             GlobalSubcommand::AcceptKumaZone(accept) => accept.run(terminal).await,
+            GlobalSubcommand::AdoptZone(adopt) => adopt.run(terminal).await,
             GlobalSubcommand::AdminToken(token) => token.run(terminal).await,
         }
     }

@@ -118,6 +118,25 @@ pub struct ZoneOverview {
 pub struct ProxyInsight {
     /// The current or last connection.
     pub subscriptions: Vec<ProxySubscription>,
+    /// The mTLS certificate, if the proxy has one.
+    #[serde(rename = "mTLS", skip_serializing_if = "Option::is_none")]
+    pub mtls: Option<ProxyCertificateInsight>,
+}
+
+/// The mTLS certificate of a Dataplane.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ProxyCertificateInsight {
+    /// When the certificate expires.
+    pub certificate_expiration_time: Timestamp,
+    /// When the certificate was issued.
+    pub last_certificate_regeneration: Timestamp,
+    /// Number of certificates that the proxy has received.
+    pub certificate_regenerations: u32,
+    /// The mTLS backend that issued the certificate.
+    pub issued_backend: String,
+    /// The mTLS backends that the proxy trusts.
+    pub supported_backends: Vec<String>,
 }
 
 /// An xDS connection of a proxy.
@@ -144,6 +163,9 @@ pub struct ProxySubscription {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ProxySubscriptionStatus {
+    /// When the last response was sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_update_time: Option<Timestamp>,
     /// Counters for all xDS types.
     pub total: ResponseCounts,
     /// Counters for clusters.
@@ -156,11 +178,17 @@ pub struct ProxySubscriptionStatus {
     pub rds: Unreported,
 }
 
-/// xDS response counters.
+/// xDS response counters, as decimal strings. A counter that is zero is absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ResponseCounts {
-    /// Number of updates that Envoy currently rejects, as a decimal string. Absent if there are none.
+    /// Number of responses sent to Envoy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub responses_sent: Option<String>,
+    /// Number of responses that Envoy acknowledged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub responses_acknowledged: Option<String>,
+    /// Number of responses that Envoy rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub responses_rejected: Option<String>,
 }
@@ -179,7 +207,7 @@ pub struct ProxyVersions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AgentVersionInfo {
-    /// Always `unknown`.
+    /// Version of `kuma-dp` or `torii dp run`, or `unknown`.
     pub version: String,
     /// Always true.
     pub kuma_cp_compatible: bool,

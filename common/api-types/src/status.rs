@@ -134,8 +134,8 @@ pub struct ReportedZone {
     pub epoch: u64,
     /// The zone has durably stored all changes up to this revision.
     pub revision: u64,
-    /// Why the zone rejects updates from the global control plane or holds them for approval. Empty
-    /// if it does not.
+    /// Why the zone rejects updates from the global control plane or holds them for approval, or
+    /// why a Kuma zone is held. Otherwise empty.
     pub fence_reason: String,
     /// Sync error reported by the zone, such as a full disk. Empty while the sync works.
     #[serde(default)]
@@ -162,6 +162,10 @@ pub struct ReportedZone {
     /// unknown.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disconnected_at_unix_ms: u64,
+    /// The proxies of a Kuma zone, under their names on the global control plane. They say nothing
+    /// about revisions, so only `kumactl inspect` shows them.
+    #[serde(skip)]
+    pub kuma_proxies: Vec<ReportedProxy>,
 }
 
 /// Sync state of a proxy, relative to one revision or to everything that its zone has stored.
@@ -239,6 +243,9 @@ pub struct ReportedProxy {
     /// The MeshGateway that it serves, if it is a builtin gateway that one selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<ReportedGateway>,
+    /// Response counts and certificate. Only `kumactl inspect` shows them.
+    #[serde(skip)]
+    pub activity: wire::ProxyActivity,
 }
 
 /// The role of a proxy.
@@ -340,6 +347,7 @@ impl From<wire::ProxyReport> for ReportedProxy {
             reason: report.reason,
             disconnected_since_unix_ms: report.disconnected_since_unix_ms,
             connected_since_unix_ms: report.connected_since_unix_ms,
+            activity: report.activity.unwrap_or_default(),
         }
     }
 }

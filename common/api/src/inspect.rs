@@ -4,6 +4,7 @@
 //! Reports the same data as `torii status` in Kuma's format. Unknown values are omitted, and a
 //! proxy or zone without a status report is offline.
 
+pub mod adoption;
 mod attachments;
 mod document;
 mod envoy_admin;

@@ -1,6 +1,7 @@
 //! REST calls for global control plane membership.
 
 use http::Method;
+use torii_api_types::adoption::ZoneAdoption;
 use torii_api_types::members::{
     FinalizeUpgradeResponse, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse,
     MemberList, RemoveMemberResponse,
@@ -82,5 +83,23 @@ impl RestClient {
         self.request(&HttpRequest::idempotent_post(path))
             .await
             .map(drop)
+    }
+
+    /// Returns what a held Kuma zone would lose by syncing from the global control plane.
+    ///
+    /// # Errors
+    /// Fails if the zone does not exist.
+    pub async fn review_zone(&self, zone: &str) -> Result<ZoneAdoption, ClientError> {
+        let path = format!("/torii/zones/{}/adoption", encode_segment(zone));
+        self.call(HttpRequest::get(path)).await
+    }
+
+    /// Releases a held Kuma zone, and returns the review from just before.
+    ///
+    /// # Errors
+    /// Fails if the zone does not exist.
+    pub async fn adopt_zone(&self, zone: &str) -> Result<ZoneAdoption, ClientError> {
+        let path = format!("/torii/zones/{}/adoption", encode_segment(zone));
+        self.call(HttpRequest::idempotent_post(path)).await
     }
 }

@@ -17,6 +17,7 @@ pub mod driver;
 pub mod fencing;
 pub mod frames;
 pub mod key;
+pub mod insights;
 pub mod kuma;
 pub mod receiver;
 pub mod scope;

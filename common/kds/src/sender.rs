@@ -35,7 +35,7 @@ mod tests;
 mod type_state;
 
 pub use entry_set::{EntrySet, HiddenEntries};
-pub use state_machine::Sender;
+pub use state_machine::{MAX_TYPES, Sender};
 
 /// Message size limits, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
 use torii_api_types::status as document;
 use torii_auth::Validity;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::torii::status::v1::{
     NodeStatus, Problem, ProxyReport, Severity, ZoneReport, ZoneState,
 };
+
+use super::zone_document::{unknown_zone, zone_document};
 
 /// Returns whether two instance IDs belong to the same zone deployment: the same process, or the
 /// same data directory at the same address.
@@ -98,6 +99,8 @@ impl StatusAggregate {
             // A Kuma zone sends no reports, and any report from its time as a Torii zone is
             // obsolete.
             local.state.report = None;
+        } else {
+            local.state.kuma_proxies.clear();
         }
         local.connection_number = connection.number;
         connection.kind.clone_into(&mut local.state.kind);
@@ -218,6 +221,11 @@ impl StatusAggregate {
     pub(crate) fn apply_report(&mut self, zone: &str, apply_report: ZoneReport) {
         let state = &mut self.zone_mut(zone).state;
         state.report = Some(merge_reports(state.report.take(), apply_report));
+    }
+
+    /// Replaces the proxies that a Kuma zone reports as insights.
+    pub(crate) fn set_kuma_proxies(&mut self, zone: &str, proxies: Vec<ProxyReport>) {
+        self.zone_mut(zone).state.kuma_proxies = proxies;
     }
 
     /// Applies a status update from another node.
@@ -419,73 +427,6 @@ fn merge_reports(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneRepor
     new.removed = Vec::new();
     new.full = true;
     new
-}
-
-fn unknown_zone(name: &str) -> document::ReportedZone {
-    document::ReportedZone {
-        name: name.to_owned(),
-        ..document::ReportedZone::default()
-    }
-}
-
-fn zone_document(node: &str, state: ZoneState) -> document::ReportedZone {
-    let report = state.report.unwrap_or_default();
-    document::ReportedZone {
-        name: state.zone,
-        connected: Some(state.connected),
-        authenticated: state.authenticated,
-        kind: state.kind,
-        version: report.version,
-        node: node.to_owned(),
-        cluster_id: report.cluster_id,
-        epoch: report.epoch,
-        revision: report.revision,
-        fence_reason: report.fence_reason,
-        error: report.error,
-        proxies: report
-            .proxies
-            .into_iter()
-            .map(|proxy| document::at_revision(proxy, report.revision))
-            .map(|proxy| proxy_document(state.connected, proxy))
-            .collect(),
-        trust_bundle_digest: report.trust_bundle_digest,
-        problems: report
-            .problems
-            .into_iter()
-            .map(document::ReportedProblem::from)
-            .collect(),
-        token: (state.token_until_unix_s != 0).then(|| Validity {
-            from: timestamp(state.token_from_unix_s),
-            until: timestamp(state.token_until_unix_s),
-        }),
-        connected_at_unix_ms: state.connected_at_unix_ms,
-        disconnected_at_unix_ms: if state.connected {
-            0
-        } else {
-            state.disconnected_at_unix_ms
-        },
-        disconnect_reason: if state.connected || state.disconnect_reason.is_empty() {
-            String::new()
-        } else {
-            let at = i64::try_from(state.disconnected_at_unix_ms / 1000).unwrap_or_default();
-            format!("{}: {}", timestamp(at), state.disconnect_reason)
-        },
-    }
-}
-
-/// Converts Unix seconds reported by another node. An out-of-range value becomes the Unix epoch.
-fn timestamp(seconds: i64) -> Timestamp {
-    Timestamp::from_second(seconds).unwrap_or_default()
-}
-
-fn proxy_document(zone_connected: bool, report: ProxyReport) -> document::ReportedProxy {
-    let proxy = document::ReportedProxy::from(report);
-    let state = if zone_connected {
-        proxy.state
-    } else {
-        document::ProxyState::Unknown
-    };
-    document::ReportedProxy { state, ..proxy }
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use torii_api_types::status as document;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::torii::status::v1::status_peer_client::StatusPeerClient;
 use torii_proto::torii::status::v1::status_peer_server::StatusPeer;
-use torii_proto::torii::status::v1::{NodeStatus, WatchStatusRequest, ZoneReport};
+use torii_proto::torii::status::v1::{NodeStatus, ProxyReport, WatchStatusRequest, ZoneReport};
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::{Backoff, clock};
@@ -132,6 +132,14 @@ impl SharedStatus {
         });
     }
 
+    /// Replaces the proxies that a Kuma zone reports as insights.
+    pub(crate) fn set_kuma_proxies(&self, zone: &str, proxies: Vec<ProxyReport>) {
+        self.update_local(|aggregate| {
+            aggregate.set_kuma_proxies(zone, proxies);
+            true
+        });
+    }
+
     /// Returns the status of the connected zones and the zones in `names`.
     pub(crate) fn zones<'a>(
         &self,
@@ -143,7 +151,11 @@ impl SharedStatus {
     /// Returns the status of every zone that is connected or has a Zone resource in `view`.
     pub(crate) fn all_zones(&self, view: &View) -> Vec<document::ReportedZone> {
         let names = view.list(Zone::DESCRIPTOR.name);
-        self.zones(names.map(|zone| zone.key.name.as_str()))
+        let mut zones = self.zones(names.map(|zone| zone.key.name.as_str()));
+        for zone in &mut zones {
+            crate::zones::report_hold(view, zone);
+        }
+        zones
     }
 
     /// Returns whether this node currently receives status from `node`, or `None` before the first

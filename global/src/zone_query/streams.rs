@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{mpsc, oneshot};
 
-use torii_proto::torii::status::v1::{Query, QueryResult};
+use torii_proto::torii::status::v1::query::Subject;
+use torii_proto::torii::status::v1::{AdminPage, AdminRequest, Query, QueryResult};
 
 /// Maximum number of queued queries per zone. Further queries are rejected.
 const MAX_QUEUED_QUERIES: usize = 16;
@@ -17,7 +18,10 @@ pub(crate) struct PendingQuery {
     pub(crate) reply: oneshot::Sender<QueryResult>,
 }
 
-type Queues = BTreeMap<String, (u64, mpsc::Sender<PendingQuery>)>;
+/// A zone, and the Envoy admin page if the zone has a separate stream for it.
+type StreamKey = (String, Option<AdminPage>);
+
+type Queues = BTreeMap<StreamKey, (u64, mpsc::Sender<PendingQuery>)>;
 
 /// The query queue of each connected zone. Clones share the same queues.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +31,7 @@ pub(crate) struct ZoneQueryStreams(Arc<Mutex<Queues>>);
 #[derive(Debug)]
 pub(crate) struct ZoneQueryStream {
     streams: ZoneQueryStreams,
-    zone: String,
+    key: StreamKey,
     number: u64,
     receiver: mpsc::Receiver<PendingQuery>,
 }
@@ -35,20 +39,21 @@ pub(crate) struct ZoneQueryStream {
 impl ZoneQueryStreams {
     /// Registers the query queue for the zone's stream `number`, unless a newer stream is
     /// registered.
-    pub(crate) fn open(&self, zone: &str, number: u64) -> ZoneQueryStream {
+    pub(crate) fn open(&self, zone: &str, page: Option<AdminPage>, number: u64) -> ZoneQueryStream {
+        let key = (zone.to_owned(), page);
         let (queue, receiver) = mpsc::channel(MAX_QUEUED_QUERIES);
         let mut queues = self.lock();
         // An older stream may register after a newer one.
         if queues
-            .get(zone)
+            .get(&key)
             .is_none_or(|(current, _)| *current < number)
         {
-            queues.insert(zone.to_owned(), (number, queue));
+            queues.insert(key.clone(), (number, queue));
         }
         drop(queues);
         ZoneQueryStream {
             streams: self.clone(),
-            zone: zone.to_owned(),
+            key,
             number,
             receiver,
         }
@@ -60,7 +65,15 @@ impl ZoneQueryStreams {
     /// Fails if the zone has no query stream, its queue is full, or it disconnects before
     /// responding.
     pub(crate) async fn query_zone(&self, zone: &str, query: Query) -> Result<QueryResult, String> {
-        let queue = self.lock().get(zone).map(|(_, queue)| queue.clone());
+        let page = match &query.subject {
+            Some(Subject::Admin(admin)) => admin.request.as_ref().map(AdminRequest::page),
+            _ => None,
+        };
+        let queue = [page, None].into_iter().find_map(|page| {
+            let queues = self.lock();
+            let (_, queue) = queues.get(&(zone.to_owned(), page))?;
+            Some(queue.clone())
+        });
         let queue = queue.ok_or(
             "no query stream is open; the zone is still connecting or runs an older version",
         )?;
@@ -91,9 +104,9 @@ impl ZoneQueryStream {
 impl Drop for ZoneQueryStream {
     fn drop(&mut self) {
         let mut queues = self.streams.lock();
-        let current = queues.get(&self.zone).map(|(number, _)| *number);
+        let current = queues.get(&self.key).map(|(number, _)| *number);
         if current == Some(self.number) {
-            queues.remove(&self.zone);
+            queues.remove(&self.key);
         }
     }
 }
@@ -108,8 +121,8 @@ mod tests {
         let unregistered = streams.query_zone("east", Query::default()).await;
         assert!(unregistered.unwrap_err().contains("no query stream"));
 
-        let older = streams.open("east", 1);
-        let mut newer = streams.open("east", 2);
+        let older = streams.open("east", None, 1);
+        let mut newer = streams.open("east", None, 2);
         drop(older);
         let respond = async {
             let pending = newer.next().await.unwrap();
@@ -135,10 +148,10 @@ mod tests {
     #[tokio::test]
     async fn late_older_stream_does_not_replace_newer_stream() {
         let streams = ZoneQueryStreams::default();
-        let _newer = streams.open("east", 2);
-        drop(streams.open("east", 1));
+        let _newer = streams.open("east", None, 2);
+        drop(streams.open("east", None, 1));
         assert_eq!(
-            streams.lock().get("east").map(|(number, _)| *number),
+            streams.lock().get(&("east".to_owned(), None)).map(|(number, _)| *number),
             Some(2)
         );
     }

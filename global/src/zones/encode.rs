@@ -196,9 +196,14 @@ impl EncodedState {
 /// A zone that migrates from a Kuma global control plane keeps its resources of the other kinds,
 /// including its permissions.
 fn authoritative_kinds(view: &View) -> BTreeSet<KindName> {
+    zone_kinds(|kind| system_change::is_complete(view, kind))
+}
+
+/// Returns the kinds that zones receive and that `include` accepts.
+pub(super) fn zone_kinds(include: impl Fn(&torii_resource::Descriptor) -> bool) -> BTreeSet<KindName> {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     kinds
-        .filter(|kind| kind.sync.consumed_by_zone && system_change::is_complete(view, kind))
+        .filter(|kind| kind.sync.consumed_by_zone && include(kind))
         .map(|kind| KindName::new(kind.name))
         .collect()
 }

@@ -1,6 +1,9 @@
 //! Serves the global-to-zone KDS stream of one zone by feeding store events to the sender state
 //! machine.
 
+use std::sync::Arc;
+
+use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
@@ -16,14 +19,14 @@ use torii_store::{StoreEvent, sim::failpoint};
 
 use super::authn::{AuthenticatedZone, name_conflict_status};
 use super::checkpoint_throttle::CheckpointThrottle;
+use super::hold::{self, HoldState};
 use super::latency::SyncLatency;
-use super::recovery;
 use super::registry::StreamRegistration;
 use super::session::{ensure_zone, is_new_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::sync_limit::SyncSlot;
-use super::zone_type;
 use super::zone_view::ZoneView;
+use super::{encode, recovery, rejection, zone_type};
 use crate::cluster::cluster_id;
 use crate::metrics;
 use crate::status::aggregate::Connection;
@@ -58,7 +61,7 @@ async fn run_stream(
     requests: Streaming<DeltaDiscoveryRequest>,
     queue: mpsc::Sender<sender::SenderResponse>,
 ) -> Status {
-    let (peer, requests) = match driver::peek_peer(requests).await {
+    let (peer, mut requests) = match driver::peek_peer(requests).await {
         Ok(handshake) => handshake,
         Err(reason) => return reason.status(),
     };
@@ -71,6 +74,17 @@ async fn run_stream(
     let connection = describe_connection(client, registration, &peer);
     tracing::info!(zone = %client.zone, kind = connection.kind, version = %peer.version, "zone connected");
     zones.shared.record_connect(&client.zone, connection);
+
+    let mut subscriptions = Vec::new();
+    let is_adopted = !peer.torii
+        && tokio::select! {
+            released = hold::wait_for_release(&zones.store, &client.zone) => match released {
+                Ok(state) => state == HoldState::Adopted,
+                Err(status) => return status,
+            },
+            reason = read_subscriptions(&mut requests, &mut subscriptions) => return reason.status(),
+        };
+    let requests = stream::iter(subscriptions).map(Ok).chain(requests);
 
     let (events_tx, events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let sender = Sender::new(sender::SenderConfig {
@@ -85,7 +99,7 @@ async fn run_stream(
         },
         initial_sync: if peer.torii {
             InitialSyncMode::Chunked
-        } else if is_new_zone(zones, &client.zone) {
+        } else if !is_adopted && is_new_zone(zones, &client.zone) {
             InitialSyncMode::Deltas
         } else {
             InitialSyncMode::SingleMessage
@@ -104,8 +118,28 @@ async fn run_stream(
     });
     tokio::select! {
         reason = stream_driver => reason.status(),
-        status = forward_store_events(&observer, &peer, events_tx) => status,
+        status = forward_store_events(&observer, &peer, is_adopted, events_tx) => status,
         never = observer.slot.expire(&client.zone) => match never {},
+    }
+}
+
+/// Collects the subscriptions of a zone that is not served yet, until its stream ends.
+async fn read_subscriptions(
+    requests: &mut (impl Stream<Item = Result<DeltaDiscoveryRequest, Status>> + Unpin),
+    subscriptions: &mut Vec<DeltaDiscoveryRequest>,
+) -> CloseReason {
+    loop {
+        match requests.next().await {
+            Some(Ok(_)) if subscriptions.len() >= sender::MAX_TYPES => {
+                return sender::SenderError::TooManyTypes(sender::MAX_TYPES).into();
+            }
+            Some(Ok(request)) => subscriptions.push(DeltaDiscoveryRequest {
+                type_url: request.type_url,
+                ..DeltaDiscoveryRequest::default()
+            }),
+            Some(Err(status)) => return CloseReason::Failed(status),
+            None => return CloseReason::Closed,
+        }
     }
 }
 
@@ -130,6 +164,7 @@ fn describe_connection(
 async fn forward_store_events(
     observer: &ActionObserver<'_>,
     peer: &KdsPeer,
+    is_adopted: bool,
     events_tx: mpsc::Sender<SenderEvent>,
 ) -> Status {
     let ActionObserver { zones, .. } = observer;
@@ -152,6 +187,11 @@ async fn forward_store_events(
         let (view, mut snapshot) = zones.encoder.snapshot(variant, &cluster_id);
         let zone_view = ZoneView::for_zone(observer.zone, variant, &view);
         zone_view.adapt_snapshot(&mut snapshot);
+        if is_adopted {
+            // The operator accepted the replacement of all kinds. A kind that stayed back would be
+            // deleted later and unnoticed, by the first resource of that kind.
+            snapshot.complete = Some(Arc::new(encode::zone_kinds(|_| true)));
+        }
         (view, zone_view, snapshot)
     };
     let (view, mut zone_view, mut snapshot) = load();
@@ -245,7 +285,8 @@ impl ActionObserver<'_> {
                 let type_name = rejected.type_name.as_str();
                 metrics::record_nack(type_name);
                 tracing::warn!(zone, type_name, reason = %untrusted_message(&rejected.message), "zone rejected resources");
-                zones.shared.record_nack(zone, type_name, &rejected.message);
+                let message = rejection::describe(&zones.store.view(), &rejected);
+                zones.shared.record_nack(zone, type_name, &message);
                 self.retries.add(&rejected.type_name);
             }
             SenderAction::TooLarge(too_large) => {

@@ -1,19 +1,11 @@
-//! The stream over which a zone responds to queries about its proxies. Torii zones accept typed
-//! queries. Kuma zones return only Envoy config dumps (kds §8).
+//! The stream over which a zone responds to queries about its proxies.
 
 use std::collections::BTreeMap;
 
-use axum::http::StatusCode;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
-use torii_api::Problem;
-use torii_proto::kuma::mesh::v1alpha1::xds_config_response::Result as Dump;
-use torii_proto::kuma::mesh::v1alpha1::{XdsConfigRequest, XdsConfigResponse};
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{ConfigForm, Query, QueryResult};
-use torii_resource::Kind as _;
-use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
+use torii_proto::torii::status::v1::{AdminPage, Query, QueryResult};
 
 use super::authn::AuthenticatedZone;
 use super::registry::StreamRegistration;
@@ -30,6 +22,8 @@ pub(super) const MAX_IN_FLIGHT: usize = 8;
 
 /// The message types of a zone's query stream.
 pub(super) trait QueryProtocol {
+    /// The only Envoy admin page that the stream serves. `None` for the zone's main query stream.
+    const PAGE: Option<AdminPage> = None;
     type Request: Send + 'static;
     type Response: Send + 'static;
 
@@ -56,73 +50,6 @@ impl QueryProtocol for ToriiQueryProtocol {
     }
 }
 
-/// The query protocol of Kuma zones, which supports only Envoy config dumps.
-pub(super) struct KumaQueryProtocol;
-
-impl QueryProtocol for KumaQueryProtocol {
-    type Request = XdsConfigRequest;
-    type Response = XdsConfigResponse;
-
-    fn encode_query(query: Query) -> Result<XdsConfigRequest, QueryResult> {
-        let include_eds = match &query.subject {
-            Some(Subject::Config(config)) => match config.form() {
-                ConfigForm::Dump => Some(false),
-                ConfigForm::DumpWithEndpoints => Some(true),
-                ConfigForm::ByName | ConfigForm::ByType => None,
-            },
-            _ => None,
-        };
-        let (Some(include_eds), Some(Subject::Config(config))) = (include_eds, query.subject)
-        else {
-            let reason = "a Kuma zone supports only Envoy config dumps: use `kumactl inspect dataplane NAME --type config-dump`";
-            return Err(error_result(query.id, &Problem::not_allowed(reason)));
-        };
-        let zone_proxy_kinds = [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name];
-        let (kind, mesh) = match zone_proxy_kinds
-            .into_iter()
-            .find(|kind| *kind == config.mesh)
-        {
-            Some(kind) => (kind, String::new()),
-            None => (Dataplane::DESCRIPTOR.name, config.mesh),
-        };
-        Ok(XdsConfigRequest {
-            request_id: query.id.to_string(),
-            resource_type: kind.to_owned(),
-            resource_name: config.name,
-            resource_mesh: mesh,
-            include_eds,
-        })
-    }
-
-    fn decode_response(response: XdsConfigResponse) -> QueryResult {
-        let id = response.request_id.parse().unwrap_or_default();
-        let reason = match response.result {
-            Some(Dump::Config(body)) => {
-                return QueryResult {
-                    id,
-                    status: StatusCode::OK.as_u16().into(),
-                    body,
-                    plain_text: false,
-                };
-            }
-            Some(Dump::Error(reason)) => reason,
-            None => "the response contains no configuration".to_owned(),
-        };
-        let title = "Could not retrieve Envoy configuration from the zone";
-        error_result(id, &Problem::new(StatusCode::BAD_GATEWAY, title, reason))
-    }
-}
-
-fn error_result(id: u64, problem: &Problem) -> QueryResult {
-    QueryResult {
-        id,
-        status: problem.status.as_u16().into(),
-        // Serialization cannot fail because the value contains only strings and numbers.
-        body: serde_json::to_vec(&problem.document()).unwrap_or_default(),
-        plain_text: false,
-    }
-}
-
 /// Serves a stream until it ends, then sends the final status to the client.
 pub(super) async fn serve<P: QueryProtocol>(
     zones: KdsServerState,
@@ -134,7 +61,7 @@ pub(super) async fn serve<P: QueryProtocol>(
 ) {
     let stream = zones
         .query_streams
-        .open(&client.zone, registration.number());
+        .open(&client.zone, P::PAGE, registration.number());
     let streaming = relay_queries::<P>(stream, responses, requests);
     let status = run_until_closed(&zones, &client, &registration, streaming).await;
     tracing::debug!(zone = %client.zone, reason = status.message(), "query stream closed");

@@ -23,6 +23,11 @@ fn metadata_key(zone: &str) -> String {
     format!("torii-zone/{zone}")
 }
 
+/// Returns whether a Torii zone sent the stored resources of this zone.
+pub(super) fn is_sent_by_torii(view: &View, zone: &str) -> bool {
+    view.metadata_value(&metadata_key(zone)).is_some()
+}
+
 /// Returns the metadata update that records whether a Torii zone sends this zone's resources, or
 /// `None` if it is already correct.
 pub(super) fn sender_metadata(
@@ -39,7 +44,7 @@ pub(super) fn sender_metadata(
 /// Returns the zone's own resources, grouped by the KDS type that carries them back.
 pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, EntrySet> {
     let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    if view.metadata_value(&metadata_key(zone)).is_none() {
+    if !is_sent_by_torii(view, zone) {
         return BTreeMap::new();
     }
     let origin = SyncOrigin::Zone {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use torii_kds::kuma::ZoneInstanceId;
+use torii_proto::torii::status::v1::AdminPage;
 
 use crate::status::aggregate::is_same_instance;
 
@@ -21,8 +22,8 @@ pub(crate) enum Direction {
     ZoneToGlobal,
     /// Status reports.
     Status,
-    /// Queries to the zone.
-    Queries,
+    /// Queries to the zone: all of them, or those for one Envoy admin page of a Kuma zone.
+    Queries(Option<AdminPage>),
 }
 
 /// The instance that opens a stream. `None` for a Kuma zone, which sends no instance ID.
@@ -62,11 +63,10 @@ impl ZoneRegistry {
         let close_signal = CloseSignal::new("");
         let key = (zone.to_owned(), direction);
         let mut state = self.lock();
-        let zone_range =
-            (zone.to_owned(), Direction::GlobalToZone)..=(zone.to_owned(), Direction::Queries);
         let mut registered = state
             .1
-            .range(zone_range)
+            .range((zone.to_owned(), Direction::GlobalToZone)..)
+            .take_while(|((name, _), _)| name == zone)
             .map(|(_, (_, _, registered))| registered);
         if let Some(other) =
             registered.find(|registered| !is_same_instance(registered.as_ref(), caller.as_ref()))

@@ -28,7 +28,8 @@ use torii_proto::torii::status::v1::{
 use torii_runtime::RejectionLog;
 
 use super::authn::{AuthenticatedZone, authorize_kds, name_conflict_status};
-use super::query_stream::{KumaQueryProtocol, QueryProtocol, ToriiQueryProtocol};
+use super::kuma_queries::{KumaClustersProtocol, KumaConfigProtocol, KumaStatsProtocol};
+use super::query_stream::{QueryProtocol, ToriiQueryProtocol};
 use super::registry::{Direction, StreamRegistration};
 use super::state::KdsServerState;
 use super::{attestation, query_stream, status_stream, sync_service};
@@ -100,7 +101,7 @@ impl KdsServerState {
         request: Request<Streaming<P::Response>>,
     ) -> Result<Response<ResponseStream<P::Request>>, Status> {
         let client = Self::authorize(&request)?;
-        let registration = self.register_stream(&client, Direction::Queries)?;
+        let registration = self.register_stream(&client, Direction::Queries(P::PAGE))?;
         let (queue, queries_rx) = mpsc::channel(query_stream::QUEUE_CAPACITY);
         let (status_tx, status_rx) = oneshot::channel();
         let responses = request.into_inner();
@@ -119,11 +120,6 @@ impl KdsServerState {
     }
 }
 
-/// Envoy stats and clusters queries are not supported. Zones handle `UNIMPLEMENTED` accordingly
-/// (kds §6.2).
-const UNSUPPORTED: &str =
-    "this global control plane does not query zones for Envoy stats or clusters";
-
 #[tonic::async_trait]
 impl GlobalKdsService for KdsServerState {
     type StreamXDSConfigsStream = ResponseStream<XdsConfigRequest>;
@@ -134,23 +130,21 @@ impl GlobalKdsService for KdsServerState {
         &self,
         request: Request<Streaming<XdsConfigResponse>>,
     ) -> Result<Response<Self::StreamXDSConfigsStream>, Status> {
-        self.open_query_stream::<KumaQueryProtocol>(request)
+        self.open_query_stream::<KumaConfigProtocol>(request)
     }
 
     async fn stream_stats(
         &self,
         request: Request<Streaming<StatsResponse>>,
     ) -> Result<Response<Self::StreamStatsStream>, Status> {
-        Self::authorize(&request)?;
-        Err(Status::unimplemented(UNSUPPORTED))
+        self.open_query_stream::<KumaStatsProtocol>(request)
     }
 
     async fn stream_clusters(
         &self,
         request: Request<Streaming<ClustersResponse>>,
     ) -> Result<Response<Self::StreamClustersStream>, Status> {
-        Self::authorize(&request)?;
-        Err(Status::unimplemented(UNSUPPORTED))
+        self.open_query_stream::<KumaClustersProtocol>(request)
     }
 
     /// Returns Kuma's default response: an explicit zero interval, with which the zone keeps its

@@ -12,6 +12,7 @@ use torii_runtime::clock;
 use torii_store::{Error as StoreError, Proposal};
 
 use super::authn::AuthenticatedZone;
+use super::hold;
 use super::registry::StreamRegistration;
 use super::state::KdsServerState;
 
@@ -21,29 +22,20 @@ const NEW_ZONE_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 /// Creates the Zone resource if it is missing. It must exist before any of the zone's resources
 /// (kds §10.2 P14).
 pub(super) async fn ensure_zone(zones: &KdsServerState, name: &str) -> Result<(), StoreError> {
-    if zones
-        .store
-        .view()
-        .get(&ResourceKey::of::<Zone>("", name))
-        .is_some()
-    {
-        return Ok(());
-    }
     let spec = system::Zone {
         enabled: Some(true),
     };
-    let proposal = Proposal {
-        changes: vec![system_change::create(Resource::new::<Zone>(
-            "", name, &spec,
-        ))],
-        by: format!("zone {name}"),
-        ..Proposal::default()
-    };
-    match zones.store.propose(proposal).await {
-        // A conflict means that another stream of the zone created it first.
-        Ok(_) | Err(StoreError::Conflict { .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
+    let zone = Resource::new::<Zone>("", name, &spec);
+    let by = format!("zone {name}");
+    let created = zones.store.update(&by, |view| {
+        let mut proposal = Proposal::default();
+        if view.get(&zone.key).is_none() {
+            proposal.changes.push(system_change::create(zone.clone()));
+            proposal.changes.extend(hold::reset(view, name));
+        }
+        (vec![proposal], ())
+    });
+    created.await.map(drop)
 }
 
 /// Returns whether the zone has just connected for the first time, and so has no resources from

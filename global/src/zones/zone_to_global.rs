@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use futures::TryStreamExt as _;
+use futures::{Stream, TryStreamExt as _, stream};
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
@@ -13,15 +13,16 @@ use torii_kds::receiver::{self, Receiver, Transaction};
 use torii_kds::scope::{self, SyncOrigin};
 use torii_kds::{CHUNK_NONCE_SUFFIX, driver};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
-use torii_resource::Kind as _;
+use torii_resource::{Kind as _, KindName};
 use torii_resource::kinds::Dataplane;
 
 use super::authn::AuthenticatedZone;
+use super::kuma_proxies::KumaProxies;
 use super::registry::StreamRegistration;
 use super::session::{ensure_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::sync_limit::SyncSlot;
-use super::{ingest, recovery, zone_type};
+use super::{hold, ingest, recovery, zone_type};
 
 /// Serves a stream until it ends, then sends the final status to the client.
 pub(super) async fn serve(
@@ -80,6 +81,9 @@ async fn receive(
             slot.release();
         }
     });
+    let kuma_proxies = (client.headers.process.is_none())
+        .then(|| KumaProxies::new(zones, &client.zone, &origin, queue.clone()));
+    let responses = Box::pin(without_insights(responses, kuma_proxies));
     let view = match zones.store.linearizable().await {
         Ok(view) => view,
         Err(error) => return Status::unavailable(error.to_string()),
@@ -100,6 +104,25 @@ async fn receive(
         reason = receiving => reason.status(),
         never = slot.expire(&client.zone) => match never {},
     }
+}
+
+/// Passes the responses of a Kuma zone through `proxies`.
+fn without_insights(
+    responses: impl Stream<Item = Result<DeltaDiscoveryResponse, Status>> + Unpin,
+    proxies: Option<KumaProxies<'_>>,
+) -> impl Stream<Item = Result<DeltaDiscoveryResponse, Status>> {
+    stream::try_unfold((responses, proxies), |(mut responses, mut proxies)| async {
+        while let Some(response) = responses.try_next().await? {
+            let response = match &mut proxies {
+                Some(proxies) => proxies.intercept(response).await?,
+                None => Some(response),
+            };
+            if let Some(response) = response {
+                return Ok(Some((response, (responses, proxies))));
+            }
+        }
+        Ok(None)
+    })
 }
 
 async fn commit_transaction(
@@ -129,6 +152,11 @@ async fn commit_transaction(
     let (_, rejected) = stored.await.map_err(|error| error.to_string())?;
     for reason in rejected {
         tracing::warn!(zone = %client.zone, %reason, "rejected resource from zone");
+    }
+    let proxies = (transaction.types).get(&KindName::new(Dataplane::DESCRIPTOR.name));
+    if process.is_none() && proxies.is_some_and(|proxies| !proxies.upserts.is_empty()) {
+        let held = hold::record_proxies(&zones.store, &client.zone, true).await;
+        held.map_err(|error| error.to_string())?;
     }
     Ok(())
 }

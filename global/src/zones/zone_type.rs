@@ -15,6 +15,7 @@ use torii_store::{
 };
 
 use super::authn::AuthenticatedZone;
+use super::hold;
 use super::state::KdsServerState;
 
 /// Kind of the records. It is not in the kind registry, so the records appear in backups and the
@@ -69,7 +70,7 @@ pub(super) async fn admit(
         .map_err(|error| Status::unavailable(error.to_string()))
 }
 
-/// Checks that a zone may connect without identifying as a Torii zone.
+/// Checks that a zone may connect without identifying as a Torii zone, and registers it for a hold.
 ///
 /// # Errors
 /// Fails if it previously connected as a Torii zone, or if the store is unavailable.
@@ -82,7 +83,7 @@ pub(super) async fn admit_kuma(
     let view = zones.store.linearizable().await;
     let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
     if !was_torii(&view, zone) {
-        return Ok(());
+        return hold::register(&zones.store, zone).await;
     }
     let reason = rejection_reason(zone);
     tracing::warn!(%zone, %reason, "rejected zone");

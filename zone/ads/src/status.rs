@@ -38,6 +38,19 @@ pub struct ProxyStatus {
     pub unresponsive: bool,
     /// Why the proxy has no stream. `None` while it is connected.
     pub disconnect_reason: Option<DisconnectReason>,
+    /// Responses on the stream, as of the last change of the other fields.
+    pub responses: ResponseTotals,
+}
+
+/// Numbers of xDS responses on one stream.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ResponseTotals {
+    /// Responses sent to Envoy.
+    pub sent: u64,
+    /// Responses that Envoy ACKed.
+    pub acknowledged: u64,
+    /// Responses that Envoy NACKed.
+    pub rejected: u64,
 }
 
 /// Why a proxy has no stream.
@@ -183,6 +196,7 @@ impl ProxyStatusTable {
             table: self.clone(),
             key,
             stream_id,
+            responses: Mutex::default(),
         };
         self.update(&reporter.key, |entry| {
             let status = ProxyStatus {
@@ -238,14 +252,26 @@ pub struct ProxyReporter {
     table: ProxyStatusTable,
     key: ProxyId,
     stream_id: u64,
+    /// Counted here and copied with the next change, so that a response does not lock the table.
+    responses: Mutex<ResponseTotals>,
 }
 
 impl ProxyReporter {
+    /// Counts a response that was sent.
+    pub(crate) fn record_sent(&self) {
+        self.responses().sent += 1;
+    }
+
+    fn responses(&self) -> MutexGuard<'_, ResponseTotals> {
+        self.responses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Applies an event from the session.
     pub fn report(&self, event: ProxyEvent) {
         match event {
             // The progress event that follows includes the effect.
-            ProxyEvent::Responded { .. } => {}
+            ProxyEvent::Responded { error: None, .. } => self.responses().acknowledged += 1,
+            ProxyEvent::Responded { .. } => self.responses().rejected += 1,
             ProxyEvent::Progress(progress) => self.set_progress(progress),
         }
     }
@@ -277,6 +303,7 @@ impl ProxyReporter {
                 return false;
             };
             modify(status);
+            status.responses = *self.responses();
             let newest = entry.streams.keys().next_back();
             newest == Some(&self.stream_id)
         });

@@ -239,6 +239,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
             match action {
                 SessionAction::Send(response) => {
                     crate::metrics::record_response(response.type_url);
+                    self.reporter.record_sent();
                     tracing::debug!(
                         node = %self.node_id, type_url = %response.type_url, nonce = response.nonce,
                         upserts = response.upserts.len(), removals = response.removals.len(), "response",

@@ -18,28 +18,28 @@ use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_proto::torii::status::v1::{Query, QueryResult};
 
-use super::{KdsClient, connect};
+use super::{KdsClient, connect, kuma_admin};
 use crate::api::proxy_query::ProxyQueryHandler;
 
 /// Maximum number of queries handled concurrently. Others wait in the stream.
-const MAX_CONCURRENT_QUERIES: usize = 4;
+pub(super) const MAX_CONCURRENT_QUERIES: usize = 4;
 /// Bytes reserved for the message envelope around a response body.
 const ENVELOPE_BYTES: usize = 1 << 10;
 
 /// Runs the stream and returns why it ended. If the global does not implement it (Kuma or an older
-/// build), stays idle for the rest of the connection.
+/// build), serves Kuma's streams instead.
 pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     let (queue, results) = mpsc::channel(1);
     let request = match connect::build_request(kds, ReceiverStream::new(results)).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
-    let mut client = ZoneStatusClient::new(channel)
+    let mut client = ZoneStatusClient::new(channel.clone())
         .send_compressed(CompressionEncoding::Gzip)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut queries = match client.stream_queries(request).await {
         Ok(response) => response.into_inner(),
-        Err(status) if status.code() == Code::Unimplemented => return std::future::pending().await,
+        Err(status) if status.code() == Code::Unimplemented => return kuma_admin::run(kds, channel).await,
         Err(status) => return status.to_string(),
     };
     let mut in_flight = FuturesUnordered::new();
@@ -58,7 +58,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
 }
 
 /// Handles a query the same way as the zone's REST API.
-async fn handle_query(handler: &ProxyQueryHandler, query: Query) -> QueryResult {
+pub(super) async fn handle_query(handler: &ProxyQueryHandler, query: Query) -> QueryResult {
     let result = match query.subject {
         Some(subject) => handler.query(subject, None).await,
         None => Err(Problem::bad_request(format!(

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::OptionFuture;
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
@@ -18,6 +19,7 @@ use torii_runtime::RetrySchedule;
 use torii_runtime::rejection_log::untrusted_message;
 use torii_store::{Batch, StoreEvent, View};
 
+use super::insights::InsightFeed;
 use super::{KdsClient, connect};
 use crate::failover::replication::GlobalReplicaProgress;
 
@@ -74,7 +76,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     });
     tokio::select! {
         end = sending => end.to_string(),
-        () = send_store_events(kds, &scope, (events_tx, &acks.retries)) => "the zone's store stopped".to_owned(),
+        () = send_store_events(kds, &scope, peer.torii, (events_tx, &acks.retries)) => "the zone's store stopped".to_owned(),
     }
 }
 
@@ -120,13 +122,23 @@ impl AckTracker {
 async fn send_store_events(
     kds: &KdsClient,
     scope: &SyncScope,
+    is_torii: bool,
     (events_tx, retries): (mpsc::Sender<sender::SenderEvent>, &RetrySchedule<KindName>),
 ) {
+    let load = |view: &View| {
+        let mut snapshot = full_snapshot(kds, scope, view);
+        // A Torii global control plane has the status stream instead.
+        let mut insights = (!is_torii).then(|| InsightFeed::new(kds, scope));
+        for (kind, changes) in insights.iter_mut().flat_map(InsightFeed::changes) {
+            let entries = changes.upserts.into_iter().collect();
+            snapshot.types.insert(kind, entries);
+        }
+        let latest = snapshot.checkpoint.clone();
+        (Some(sender::SenderEvent::Loaded(snapshot)), insights, latest)
+    };
     let view = kds.store.view();
     let mut watch = kds.store.watch(view.revision());
-    let mut next = Some(sender::SenderEvent::Loaded(full_snapshot(
-        kds, scope, &view,
-    )));
+    let (mut next, mut insights, mut latest) = load(&view);
     drop(view);
     loop {
         if let Some(event) = next.take()
@@ -140,16 +152,22 @@ async fn send_store_events(
                 next = Some(sender::SenderEvent::Retry { type_name });
                 continue;
             }
-        };
-        next = match event {
-            Some(StoreEvent::Batch(batch)) => {
-                peer_changes(kds, scope, &batch).map(sender::SenderEvent::Changed)
+            Some(types) = OptionFuture::from(insights.as_mut().map(InsightFeed::next_changes)) => {
+                let (checkpoint, shared) = (latest.clone(), BTreeMap::new());
+                next = Some(sender::SenderEvent::Changed(PeerChanges { checkpoint, types, shared }));
+                continue;
             }
-            Some(StoreEvent::Snapshot(view)) => Some(sender::SenderEvent::Loaded(full_snapshot(
-                kds, scope, &view,
-            ))),
-            None => return,
         };
+        match event {
+            Some(StoreEvent::Batch(batch)) => {
+                if let Some(changed) = peer_changes(kds, scope, &batch) {
+                    latest = changed.checkpoint.clone();
+                    next = Some(sender::SenderEvent::Changed(changed));
+                }
+            }
+            Some(StoreEvent::Snapshot(view)) => (next, insights, latest) = load(&view),
+            None => return,
+        }
     }
 }
 

@@ -26,6 +26,7 @@ use tokio::task::JoinSet;
 
 use torii_auth::mesh_ca::{ProxyCertificateRequest, WorkloadCertificate};
 use torii_mesh::ProxyId;
+use torii_proto::torii::status::v1::ProxyActivity;
 use torii_store::View;
 
 use cache::CertificateTable;
@@ -209,6 +210,11 @@ impl ProxyCertificates {
     /// Returns the CA error of each mesh whose CA is unusable. The message names the Secret.
     pub(crate) fn ca_errors(&self, view: &View) -> BTreeMap<String, String> {
         self.lock().cas.errors(view)
+    }
+
+    /// Returns the certificate fields of a proxy's report, or `None` if it has no certificate.
+    pub(crate) fn describe(&self, id: &ProxyId) -> Option<ProxyActivity> {
+        self.lock().table.describe(id)
     }
 
     /// Returns the proxies that have a certificate.

@@ -19,6 +19,7 @@ use torii_store::Store;
 use crate::engine::EngineStatus;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::metrics;
+use crate::pki::certificates::ProxyCertificates;
 use crate::proxies::report::{self, ExpectedProxy};
 
 /// Maximum number of tombstones kept for removed proxies. A reader that falls further behind gets a
@@ -32,6 +33,7 @@ pub(crate) struct ProxyInventory {
     engine_status: watch::Receiver<Arc<EngineStatus>>,
     snapshots: SnapshotCache,
     status_table: ProxyStatusTable,
+    certificates: ProxyCertificates,
     state: Arc<Mutex<InventoryState>>,
 }
 
@@ -77,12 +79,14 @@ impl ProxyInventory {
         engine_status: watch::Receiver<Arc<EngineStatus>>,
         snapshots: SnapshotCache,
         status_table: ProxyStatusTable,
+        certificates: ProxyCertificates,
     ) -> Self {
         Self {
             store,
             engine_status,
             snapshots,
             status_table,
+            certificates,
             state: Arc::default(),
         }
     }
@@ -159,6 +163,7 @@ impl ProxyInventory {
             status,
             published: self.snapshots.published_revision(id),
             gateway: engine_status.gateways.get(id).cloned().flatten(),
+            certificate: self.certificates.describe(id),
         };
         // Omit revisions, so that the report of an in-sync proxy does not change with every new
         // revision.
@@ -183,6 +188,11 @@ impl InventoryState {
                 report.connected_since_unix_ms = since(connected);
             } else {
                 report.disconnected_since_unix_ms = since(disconnected);
+            }
+            if let Some(activity) = report.activity.as_mut().filter(|it| it.responses_sent > 0) {
+                let before = previous.and_then(|previous| previous.activity.as_ref());
+                let same = before.filter(|it| it.responses_sent == activity.responses_sent);
+                activity.updated_at_unix_ms = same.map_or(now, |it| it.updated_at_unix_ms);
             }
         }
         if previous == report.as_ref() {

@@ -9,7 +9,7 @@ use torii_ads::ProxyStatus;
 use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
-use torii_proto::torii::status::v1::{ProxyReport, ProxyType, Rejection, ServedGateway, TagSet};
+use torii_proto::torii::status::v1::{ProxyActivity, ProxyReport, ProxyType, Rejection, ServedGateway, TagSet};
 use torii_resource::Revision;
 use torii_resource::tags::{SERVICE, Tags};
 
@@ -24,6 +24,8 @@ pub(crate) struct ExpectedProxy {
     pub(crate) networking: Option<Networking>,
     /// The MeshGateway that it serves.
     pub(crate) gateway: Option<Arc<ServedGateway>>,
+    /// The certificate fields of its report, if it has a certificate.
+    pub(crate) certificate: Option<ProxyActivity>,
 }
 
 /// Builds the report of an expected proxy.
@@ -75,6 +77,12 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
         envoy_version: status.envoy_version,
         agent_version: status.agent_version,
         reason,
+        activity: Some(ProxyActivity {
+            responses_sent: status.responses.sent,
+            responses_acknowledged: status.responses.acknowledged,
+            responses_rejected: status.responses.rejected,
+            ..expected.certificate.unwrap_or_default()
+        }),
         // Filled in by the inventory, which has the previous report.
         disconnected_since_unix_ms: 0,
         connected_since_unix_ms: 0,

@@ -243,6 +243,8 @@ impl WaitTarget {
             (Severity::Error, "disconnected during the wait".to_owned())
         } else if zone.connected != Some(true) {
             (Severity::Warning, "is not connected; skipped".to_owned())
+        } else if !zone.reports_proxies() && !zone.fence_reason.is_empty() {
+            (Severity::Error, format!("fenced: {}", zone.fence_reason))
         } else if !zone.reports_proxies() {
             let reason = "is a Kuma zone and does not report gateway status; skipped";
             (Severity::Warning, reason.to_owned())

@@ -12,7 +12,7 @@ use torii_resource::registry::KINDS;
 use torii_resource::{Access, Descriptor, Kind as _, Resource, Scope};
 
 use super::document;
-use super::proxy::{Proxies, UNKNOWN, networking};
+use super::proxy::{Proxies, networking, version_number};
 use super::{InspectContext, service};
 
 /// Mesh-scoped kinds that describe services and infrastructure, and so are not counted as policies.
@@ -53,9 +53,11 @@ pub(super) fn insight(
         if networking.gateway.is_some() {
             health.add_to(&mut by_type.gateway);
         }
-        let envoy = proxies.envoy_version(dataplane, &context.local_zone);
-        health.add_to(by_version.envoy.entry(envoy.to_owned()).or_default());
-        health.add_to(by_version.kuma_dp.entry(UNKNOWN.to_owned()).or_default());
+        let report = proxies.report(dataplane, &context.local_zone);
+        let envoy = version_number(report.map_or("", |report| &report.envoy_version));
+        let agent = version_number(report.map_or("", |report| &report.agent_version));
+        health.add_to(by_version.envoy.entry(envoy).or_default());
+        health.add_to(by_version.kuma_dp.entry(agent).or_default());
     }
     let (internal, external) = service::count_services(context, proxies, name);
     MeshInsight {

@@ -184,7 +184,7 @@ async fn get_zone(
     Ok(json::response(StatusCode::OK, &document))
 }
 
-/// Lists ZoneIngresses with their connection state. Kuma zones do not report it.
+/// Lists ZoneIngresses with their connection state.
 #[utoipa::path(
     get,
     path = "/zoneingresses/_overview",
@@ -216,7 +216,7 @@ async fn list_ingresses(
     Ok(unpaged_list(&context, items.collect()))
 }
 
-/// Lists ZoneEgresses with their connection state. Kuma zones do not report it.
+/// Lists ZoneEgresses with their connection state.
 #[utoipa::path(
     get,
     path = "/zoneegresses/_overview",

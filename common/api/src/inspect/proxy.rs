@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use torii_api_types::inspect::{
-    AgentVersionInfo, DataplaneOverview, EnvoyVersionInfo, ProxyInsight, ProxySubscription,
+    AgentVersionInfo, DataplaneOverview, EnvoyVersionInfo, ProxyCertificateInsight, ProxyInsight, ProxySubscription,
     ProxySubscriptionStatus, ProxyVersions, ResponseCounts,
 };
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
@@ -24,7 +24,7 @@ pub(super) struct Proxies<'a>(BTreeMap<(&'a str, &'a str), (&'a ReportedZone, &'
 impl<'a> Proxies<'a> {
     pub(super) fn new(zones: &'a [ReportedZone]) -> Self {
         let proxies = zones.iter().flat_map(|zone| {
-            let proxies = zone.proxies.iter();
+            let proxies = zone.proxies.iter().chain(&zone.kuma_proxies);
             proxies.map(move |proxy| ((zone.name.as_str(), proxy.id.as_str()), (zone, proxy)))
         });
         Self(proxies.collect())
@@ -48,8 +48,10 @@ impl<'a> Proxies<'a> {
             "" => dataplane.key.kind.as_str(),
             mesh => mesh,
         };
-        let id = format!("{mesh}/{name}");
-        self.0.get(&(zone, id.as_str())).copied()
+        let get = |name: &str| self.0.get(&(zone, &format!("{mesh}/{name}"))).copied();
+        // The insights of a Kuma zone have the stored name.
+        let from_kuma = get(&dataplane.key.name).filter(|(zone, _)| zone.kind == "kuma");
+        from_kuma.or_else(|| get(name))
     }
 
     pub(super) fn overview(&self, dataplane: &Resource, local_zone: &str) -> DataplaneOverview {
@@ -92,16 +94,17 @@ impl<'a> Proxies<'a> {
         }
     }
 
-    /// Returns a proxy's Envoy version.
-    pub(super) fn envoy_version(&self, dataplane: &Resource, local_zone: &str) -> &'a str {
-        let found = self.find(dataplane, local_zone);
-        let version = found.map_or("", |(_, proxy)| proxy.envoy_version.as_str());
-        if version.is_empty() { UNKNOWN } else { version }
+    /// Returns what the zone reports about a proxy.
+    pub(super) fn report(&self, proxy: &Resource, local_zone: &str) -> Option<&'a ReportedProxy> {
+        self.find(proxy, local_zone).map(|(_, proxy)| proxy)
     }
 }
 
-/// Kuma's placeholder for an unreported version.
-pub(super) const UNKNOWN: &str = "unknown";
+/// Returns the version number of an agent or Envoy, or Kuma's placeholder if it is not reported.
+pub(super) fn version_number(reported: &str) -> String {
+    let number = reported.rsplit(' ').next().filter(|it| !it.is_empty());
+    number.unwrap_or("unknown").to_owned()
+}
 
 /// Returns whether a proxy is connected, as far as this control plane knows.
 fn is_online(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -> bool {
@@ -126,10 +129,11 @@ fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -
         .into_iter()
         .find(|at| *at > 0)
         .unwrap_or_default();
-    let rejected = proxy.rejections.len();
+    let activity = &proxy.activity;
+    let count = |count: u64| (count > 0).then(|| count.to_string());
     let version = || ProxyVersions {
         kuma_dp: AgentVersionInfo {
-            version: UNKNOWN.to_owned(),
+            version: version_number(&proxy.agent_version),
             kuma_cp_compatible: true,
         },
         envoy: EnvoyVersionInfo {
@@ -144,15 +148,27 @@ fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -
         disconnect_time: (!is_online(zone, proxy, local_zone))
             .then(|| to_time(disconnected_at.max(connected_at))),
         status: ProxySubscriptionStatus {
+            last_update_time: (activity.updated_at_unix_ms > 0)
+                .then(|| to_time(activity.updated_at_unix_ms)),
             total: ResponseCounts {
-                responses_rejected: (rejected > 0).then(|| rejected.to_string()),
+                responses_sent: count(activity.responses_sent),
+                responses_acknowledged: count(activity.responses_acknowledged),
+                responses_rejected: count(activity.responses_rejected),
             },
             ..ProxySubscriptionStatus::default()
         },
         version: (!proxy.envoy_version.is_empty()).then(version),
     };
+    let backend = &activity.certificate_backend;
     ProxyInsight {
         subscriptions: vec![subscription],
+        mtls: (!backend.is_empty()).then(|| ProxyCertificateInsight {
+            certificate_expiration_time: to_time(activity.certificate_expires_at_unix_ms),
+            last_certificate_regeneration: to_time(activity.certificate_issued_at_unix_ms),
+            certificate_regenerations: activity.certificates_issued,
+            issued_backend: backend.clone(),
+            supported_backends: vec![backend.clone()],
+        }),
     }
 }
 

@@ -15,8 +15,8 @@ use crate::sender::{
 };
 use crate::version::{CHUNK_NONCE_SUFFIX, Checkpoint, Nonces, PROGRESS};
 
-/// Bounds memory use per stream. Kuma 2.13.9 has 43 types.
-const MAX_TYPES: usize = 512;
+/// Maximum number of types per stream, which bounds its memory use. Kuma 2.13.9 has 43 types.
+pub const MAX_TYPES: usize = 512;
 
 /// Sort key that orders responses (kds §4.10): Mesh, Secret, Config, GlobalSecret, then the other
 /// types by name.

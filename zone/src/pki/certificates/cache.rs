@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use torii_mesh::ProxyId;
+use torii_proto::torii::status::v1::ProxyActivity;
 
 use super::IssuedIdentity;
 use super::mesh_cas::Signer;
@@ -29,6 +30,8 @@ struct CacheEntry {
     signer: Signer,
     identity: Arc<IssuedIdentity>,
     renew_at: Timestamp,
+    /// Number of certificates issued to the proxy since it connected.
+    count: u32,
 }
 
 impl CertificateTable {
@@ -53,6 +56,19 @@ impl CertificateTable {
             .map(|issued| Arc::clone(&issued.identity))
     }
 
+    /// Describes the certificate most recently issued to a proxy.
+    pub(super) fn describe(&self, id: &ProxyId) -> Option<ProxyActivity> {
+        let issued = self.issued.get(id)?;
+        let unix_ms = |time: Timestamp| u64::try_from(time.as_millisecond()).unwrap_or_default();
+        Some(ProxyActivity {
+            certificate_backend: issued.spec.backend.clone(),
+            certificate_issued_at_unix_ms: unix_ms(issued.identity.issued_at),
+            certificate_expires_at_unix_ms: unix_ms(issued.identity.not_after),
+            certificates_issued: issued.count,
+            ..ProxyActivity::default()
+        })
+    }
+
     /// Records a new certificate and schedules its renewal at 80% of its lifetime.
     pub(super) fn record_issued(
         &mut self,
@@ -68,6 +84,7 @@ impl CertificateTable {
             signer,
             identity,
             renew_at,
+            count: (self.issued.get(id)).map_or(1, |previous| previous.count.saturating_add(1)),
         };
         self.issued.insert(id.clone(), issued);
     }

@@ -19,7 +19,7 @@ pub(super) struct CertificateSpec {
     pub(super) mesh: String,
     /// The mesh's mTLS backend. A different backend counts as a different CA, even with the same
     /// certificate.
-    backend: String,
+    pub(super) backend: String,
     /// URI SANs, in order.
     pub(super) uris: Vec<String>,
     /// Certificate lifetime.

@@ -472,6 +472,18 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Global,
         Method::GET,
+        "/torii/zones/{name}/adoption",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/zones/{name}/adoption",
+        Action::AcceptZone,
+    ),
+    (
+        ServedBy::Global,
+        Method::GET,
         "/torii/zones/{name}/connection",
         Action::ReadStatus,
     ),

@@ -1,0 +1,69 @@
+//! REST routes with which an operator reviews and adopts a held Kuma zone.
+
+use std::sync::Arc;
+
+use axum::{Extension, Json};
+use torii_api::inspect::InsightSnapshot as _;
+use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect};
+use torii_api_types::adoption::ZoneAdoption;
+use torii_auth::rbac::Action;
+use torii_runtime::blocking_pool;
+use utoipa_axum::routes;
+
+use crate::routes::GlobalRouteState;
+use crate::zones;
+
+/// Returns the routes. Their handlers require a [`GlobalRouteState`] extension.
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .route(Action::ReadStatus, || routes!(review_zone))
+        .route(Action::AcceptZone, || routes!(adopt_zone))
+}
+
+/// Shows what a held Kuma zone would lose if it received the resources of this control plane.
+#[utoipa::path(
+    get, path = "/torii/zones/{name}/adoption", operation_id = "reviewZoneAdoption", tag = "Cluster",
+    responses(
+        (status = 200, description = "The review.", body = ZoneAdoption),
+        (status = 404, description = "The Zone does not exist."),
+    ),
+)]
+async fn review_zone(
+    Extension(state): Extension<Arc<GlobalRouteState>>,
+    UrlPath(name): UrlPath<String>,
+    request: AuthenticatedRequest,
+) -> Result<Json<ZoneAdoption>, Problem> {
+    request.require(Action::ReadStatus)?;
+    review(&state, &name).await.map(Json)
+}
+
+/// Releases a held Kuma zone, which then replaces its resources with those of this control plane.
+///
+/// Does nothing if the zone is not held.
+#[utoipa::path(
+    post, path = "/torii/zones/{name}/adoption", operation_id = "adoptZone", tag = "Cluster",
+    responses(
+        (status = 200, description = "The review from just before the release.", body = ZoneAdoption),
+        (status = 404, description = "The Zone does not exist."),
+    ),
+)]
+async fn adopt_zone(
+    Extension(state): Extension<Arc<GlobalRouteState>>,
+    UrlPath(name): UrlPath<String>,
+    request: AuthenticatedRequest,
+) -> Result<Json<ZoneAdoption>, Problem> {
+    request.require(Action::AcceptZone)?;
+    let review = review(&state, &name).await?;
+    if review.held {
+        zones::adopt(&state.store, &name, &request.identity.to_string()).await?;
+    }
+    Ok(Json(review))
+}
+
+async fn review(state: &GlobalRouteState, name: &str) -> Result<ZoneAdoption, Problem> {
+    let view = state.store.linearizable().await?;
+    let zone = state.zones().into_iter().find(|zone| zone.name == name);
+    let zone = zone.ok_or_else(|| Problem::not_found("Zone not found"))?;
+    let review = move || inspect::adoption::review(&view, &zone);
+    Ok(blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, review).await?)
+}
