@@ -2,6 +2,7 @@
 //! control plane.
 
 mod admin;
+mod hold;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
 //! Kuma 2.14.3's own `kuma-dp`, `kumactl` and `kuma-cp` with Torii. `make test-kuma` runs these
 //! tests with the programs in `TORII_KUMA_BIN`.
 
+mod global;
 mod mesh_services;
 pub(crate) mod migration;
 mod quickstart;

@@ -112,7 +112,29 @@ pub(crate) struct FakeKumaZone {
 }
 
 impl FakeKumaZone {
+    /// Connects as a zone without proxies, which is not held.
     pub(crate) async fn join(
+        playground: &Playground,
+        subscriptions: &[DeltaDiscoveryRequest],
+    ) -> Self {
+        let (responses, outgoing) = mpsc::channel(1);
+        let mut client = connect(playground).await;
+        let requests = client.zone_to_global_sync(stream_request(outgoing)).await;
+        let mut requests = requests.unwrap().into_inner();
+        let no_proxies = DeltaDiscoveryResponse {
+            type_url: "Dataplane".to_owned(),
+            nonce: "1".to_owned(),
+            ..DeltaDiscoveryResponse::default()
+        };
+        responses.send(no_proxies).await.unwrap();
+        let acknowledged =
+            async { while requests.message().await.unwrap().unwrap().response_nonce != "1" {} };
+        tokio::time::timeout(DEADLINE, acknowledged).await.unwrap();
+        Self::subscribe(playground, subscriptions).await
+    }
+
+    /// Opens only the global-to-zone stream.
+    pub(crate) async fn subscribe(
         playground: &Playground,
         subscriptions: &[DeltaDiscoveryRequest],
     ) -> Self {
@@ -154,7 +176,7 @@ impl FakeKumaZone {
     }
 
     /// Returns the next response of type `kind`, skipping all others.
-    async fn next_of_kind(&mut self, kind: &str) -> DeltaDiscoveryResponse {
+    pub(crate) async fn next_of_kind(&mut self, kind: &str) -> DeltaDiscoveryResponse {
         loop {
             let response = self.next(kind).await;
             if response.type_url == kind {

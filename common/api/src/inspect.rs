@@ -14,10 +14,12 @@ mod mesh;
 mod overview_routes;
 mod policies;
 mod policy_routes;
+mod policy_values;
 mod proxy;
 pub mod proxy_query;
 mod service;
 mod tables;
+mod target_refs;
 mod zone;
 
 use std::fmt;
@@ -66,10 +68,15 @@ impl InspectContext {
         Ok(Self {
             view: current_view(request).await?,
             zones: source.0.zones(),
-            local_zone: match &*request.api.mode {
-                Mode::Global => String::new(),
-                Mode::Zone(name) => name.clone(),
-            },
+            local_zone: local_zone(request),
         })
+    }
+}
+
+/// Returns the name of the local zone, or an empty string on the global control plane.
+fn local_zone(request: &AuthenticatedRequest) -> String {
+    match &*request.api.mode {
+        Mode::Global => String::new(),
+        Mode::Zone(name) => name.clone(),
     }
 }

@@ -1,5 +1,6 @@
 //! REST calls for the live data of a proxy's Envoy (control-plane-api §9.2).
 
+use torii_api_types::inspect::policies::PolicyValue;
 use torii_resource::Kind as _;
 use torii_resource::http_path::encode_segment;
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
@@ -29,5 +30,19 @@ impl RestClient {
         let path = format!("{collection}/{}/{page}?{query}", encode_segment(name));
         let response = self.request(&HttpRequest::get(path)).await?;
         Ok(String::from_utf8_lossy(&response.http.body).into_owned())
+    }
+
+    /// Returns the values that targetRef policies give a Dataplane.
+    ///
+    /// # Errors
+    /// Fails if the Dataplane does not exist.
+    pub async fn policy_values(
+        &self,
+        mesh: &str,
+        name: &str,
+    ) -> Result<Vec<PolicyValue>, ClientError> {
+        let (mesh, name) = (encode_segment(mesh), encode_segment(name));
+        let path = format!("/torii/proxies/{mesh}/{name}/policies");
+        self.call(HttpRequest::get(path)).await
     }
 }

@@ -16,8 +16,8 @@
 pub mod driver;
 pub mod fencing;
 pub mod frames;
-pub mod key;
 pub mod insights;
+pub mod key;
 pub mod kuma;
 pub mod receiver;
 pub mod scope;

@@ -151,7 +151,10 @@ mod tests {
         let _newer = streams.open("east", None, 2);
         drop(streams.open("east", None, 1));
         assert_eq!(
-            streams.lock().get(&("east".to_owned(), None)).map(|(number, _)| *number),
+            streams
+                .lock()
+                .get(&("east".to_owned(), None))
+                .map(|(number, _)| *number),
             Some(2)
         );
     }

@@ -200,7 +200,9 @@ fn authoritative_kinds(view: &View) -> BTreeSet<KindName> {
 }
 
 /// Returns the kinds that zones receive and that `include` accepts.
-pub(super) fn zone_kinds(include: impl Fn(&torii_resource::Descriptor) -> bool) -> BTreeSet<KindName> {
+pub(super) fn zone_kinds(
+    include: impl Fn(&torii_resource::Descriptor) -> bool,
+) -> BTreeSet<KindName> {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     kinds
         .filter(|kind| kind.sync.consumed_by_zone && include(kind))

@@ -113,8 +113,8 @@ pub(super) async fn register(store: &Store, zone: &str) -> Result<(), Status> {
             resource.label(label::ORIGIN) == Some("zone")
                 && resource.label(label::ZONE) == Some(zone)
         };
-        let was_attached = !recovery::is_sent_by_torii(view, zone)
-            && view.iter().any(|resource| is_own(resource));
+        let was_attached =
+            !recovery::is_sent_by_torii(view, zone) && view.iter().any(|resource| is_own(resource));
         match was_attached {
             true => HoldState::Attached,
             false => HoldState::Unchecked,

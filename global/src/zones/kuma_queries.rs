@@ -118,7 +118,8 @@ impl QueryProtocol for KumaClustersProtocol {
     }
 }
 
-const UNSUPPORTED: &str = "a Kuma zone supports only Envoy's own data: use --type config-dump, stats or clusters";
+const UNSUPPORTED: &str =
+    "a Kuma zone supports only Envoy's own data: use --type config-dump, stats or clusters";
 
 /// Splits the `mesh` of a query, which holds the kind for a zone ingress or egress.
 fn kind_and_mesh(mesh: &str) -> (String, String) {

@@ -13,8 +13,8 @@ use torii_kds::receiver::{self, Receiver, Transaction};
 use torii_kds::scope::{self, SyncOrigin};
 use torii_kds::{CHUNK_NONCE_SUFFIX, driver};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
-use torii_resource::{Kind as _, KindName};
 use torii_resource::kinds::Dataplane;
+use torii_resource::{Kind as _, KindName};
 
 use super::authn::AuthenticatedZone;
 use super::kuma_proxies::KumaProxies;

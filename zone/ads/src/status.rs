@@ -263,7 +263,9 @@ impl ProxyReporter {
     }
 
     fn responses(&self) -> MutexGuard<'_, ResponseTotals> {
-        self.responses.lock().unwrap_or_else(PoisonError::into_inner)
+        self.responses
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Applies an event from the session.

@@ -39,7 +39,9 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut queries = match client.stream_queries(request).await {
         Ok(response) => response.into_inner(),
-        Err(status) if status.code() == Code::Unimplemented => return kuma_admin::run(kds, channel).await,
+        Err(status) if status.code() == Code::Unimplemented => {
+            return kuma_admin::run(kds, channel).await;
+        }
         Err(status) => return status.to_string(),
     };
     let mut in_flight = FuturesUnordered::new();

@@ -134,7 +134,11 @@ async fn send_store_events(
             snapshot.types.insert(kind, entries);
         }
         let latest = snapshot.checkpoint.clone();
-        (Some(sender::SenderEvent::Loaded(snapshot)), insights, latest)
+        (
+            Some(sender::SenderEvent::Loaded(snapshot)),
+            insights,
+            latest,
+        )
     };
     let view = kds.store.view();
     let mut watch = kds.store.watch(view.revision());

@@ -9,7 +9,9 @@ use torii_ads::ProxyStatus;
 use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
-use torii_proto::torii::status::v1::{ProxyActivity, ProxyReport, ProxyType, Rejection, ServedGateway, TagSet};
+use torii_proto::torii::status::v1::{
+    ProxyActivity, ProxyReport, ProxyType, Rejection, ServedGateway, TagSet,
+};
 use torii_resource::Revision;
 use torii_resource::tags::{SERVICE, Tags};
 

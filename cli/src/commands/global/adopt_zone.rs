@@ -5,7 +5,7 @@ use torii_api_types::adoption::{AdoptedMesh, AdoptionChange, AdoptionEffect, Zon
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
-use crate::output::{OutputFormat, Terminal, error, print, print_document};
+use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
 use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
@@ -30,7 +30,13 @@ pub(super) struct AdoptZone {
     accept: bool,
 
     /// Output format
-    #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "table")]
+    #[arg(
+        short,
+        long,
+        value_name = "FORMAT",
+        value_enum,
+        default_value = "table"
+    )]
     output: OutputFormat,
 
     #[command(flatten)]
@@ -63,9 +69,13 @@ impl AdoptZone {
 }
 
 fn render(review: &ZoneAdoption) -> String {
-    let section = |title: &str, lines: Vec<String>| match lines.is_empty() {
-        true => format!("{title}: nothing found\n"),
-        false => format!("{title}:\n  {}\n", lines.join("\n  ")),
+    let section = |title: &str, lines: Vec<String>| {
+        // The zone chooses the names of its proxies.
+        let lines: Vec<_> = lines.iter().map(|it| sanitize::single_line(it)).collect();
+        match lines.is_empty() {
+            true => format!("{title}: nothing found\n"),
+            false => format!("{title}:\n  {}\n", lines.join("\n  ")),
+        }
     };
     let changes = |effect| {
         let changes = review.changes.iter();

@@ -2,10 +2,12 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
+use torii_api_types::inspect::policies::PolicyValue;
 use torii_mesh::ProxyId;
 
 use crate::commands::{connect, proxy_arg};
 use crate::error::{Exit, Failure};
+use crate::output::table::TextTable;
 use crate::output::{DataFormat, Terminal, error, print, print_document};
 use torii_client::context::ConnectionFlags;
 
@@ -13,13 +15,15 @@ const EXAMPLES: &str = "\
 Examples:
   torii inspect proxy default/edge-gateway-1
   torii inspect proxy default/edge-gateway-1 -o json | jq '.listeners | keys'
+  torii inspect proxy default/edge-gateway-1 --type policies
   torii inspect proxy default/edge-gateway-1 --type stats --filter upstream_rq_5xx
   torii inspect proxy default/edge-gateway-1 --type clusters
   torii inspect proxy default/edge-gateway-1 --type config-dump -o json
 
 By default, the output is the desired configuration in the format of `torii translate`; `torii status` shows whether Envoy
-has acknowledged it. The other types come from the running Envoy and need a proxy that `torii dp run` runs. Private keys are
-always masked. For a zone ingress or egress, use ZoneIngress/NAME or ZoneEgress/NAME.
+has acknowledged it. `--type policies` shows which Mesh* policy set each value, also for a proxy in a Kuma zone. The other
+types come from the running Envoy and need a proxy that `torii dp run` runs, or one in a Kuma zone. Private keys are
+masked. For a zone ingress or egress, use ZoneIngress/NAME or ZoneEgress/NAME.
 
 The global control plane forwards the query to the proxy's zone. If the global control plane is down, query the zone
 directly with --context ZONE.";
@@ -49,7 +53,7 @@ pub(super) struct Proxy {
     #[arg(long, hide = true)]
     config: bool,
 
-    /// Output format [default: Envoy's text for stats and clusters, otherwise yaml]
+    /// Output format [default: a table for policies, Envoy's text for stats and clusters, otherwise yaml]
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<DataFormat>,
 
@@ -61,6 +65,8 @@ pub(super) struct Proxy {
 enum Inspected {
     /// The configuration that the zone generated
     Config,
+    /// The values of Mesh* policies, and the policy that set each
+    Policies,
     /// Envoy's statistics that have been updated
     Stats,
     /// Envoy's clusters, with the health and counters of each endpoint
@@ -84,6 +90,14 @@ impl Proxy {
         let page = match self.inspected {
             Inspected::Config => {
                 print_document(&client.proxy_config(mesh, name).await?, output)?;
+                return Ok(Exit::Success);
+            }
+            Inspected::Policies => {
+                let values = client.policy_values(mesh, name).await?;
+                match self.output {
+                    Some(_) => print_document(&values, output)?,
+                    None => print(&render_values(&values, terminal))?,
+                }
                 return Ok(Exit::Success);
             }
             Inspected::Stats => "stats",
@@ -111,4 +125,26 @@ impl Proxy {
         print_document(&document, output)?;
         Ok(Exit::Success)
     }
+}
+
+fn render_values(values: &[PolicyValue], terminal: Terminal) -> String {
+    let headers = ["PART", "TRAFFIC", "KIND", "FIELD", "SET BY", "VALUE"];
+    let mut table = TextTable::new(&headers, terminal.color_stdout);
+    for it in values {
+        let value = match &it.value {
+            Value::Null => String::new(),
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        let cells = [
+            &it.part,
+            &it.traffic,
+            &it.kind,
+            &it.field,
+            &it.policy,
+            &value,
+        ];
+        table.plain_row(cells.map(String::as_str));
+    }
+    table.render()
 }

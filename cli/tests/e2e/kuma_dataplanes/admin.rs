@@ -2,12 +2,12 @@
 
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use torii_local::{Playground, wait_until};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_client::GlobalKdsServiceClient;
 use torii_proto::kuma::mesh::v1alpha1::{
-    XdsConfigRequest, XdsConfigResponse, ZoneHealthCheckRequest, ZoneHealthCheckResponse,
+    StatsResponse, XdsConfigRequest, XdsConfigResponse, ZoneHealthCheckRequest,
+    ZoneHealthCheckResponse, stats_response,
 };
 
 use super::{FakeZone, ZONE, connect, first_responses, wait_for_dataplanes, zone_request};
@@ -34,11 +34,11 @@ async fn fixture_kuma_zone_is_inspected_through_global() {
     let health = client.health_check(zone_request(ZoneHealthCheckRequest {}));
     let expected: ZoneHealthCheckResponse = message(event("HealthCheck", "server->client"));
     assert_eq!(health.await.unwrap().into_inner(), expected);
-    // A Kuma zone stays connected only if these RPCs work or are unimplemented (kds §6.2).
-    let stats = client.stream_stats(zone_request(tokio_stream::pending()));
-    assert_eq!(stats.await.unwrap_err().code(), Code::Unimplemented);
+    let (stats, queue) = mpsc::channel(1);
+    let stats_requests = client.stream_stats(zone_request(ReceiverStream::new(queue)));
+    let mut stats_requests = stats_requests.await.unwrap().into_inner();
     let clusters = client.stream_clusters(zone_request(tokio_stream::pending()));
-    assert_eq!(clusters.await.unwrap_err().code(), Code::Unimplemented);
+    let _clusters = clusters.await.unwrap();
     let (responses, queue) = mpsc::channel(1);
     let requests = client.stream_xds_configs(zone_request(ReceiverStream::new(queue)));
     let mut requests = requests.await.unwrap().into_inner();
@@ -76,5 +76,19 @@ async fn fixture_kuma_zone_is_inspected_through_global() {
     };
     let config_dump = load_fixture("kds-admin", "config-dump");
     tokio::join!(replay_exactly(&global, &config_dump), respond);
+
+    let respond = async {
+        let request = tokio::time::timeout(DEADLINE, stats_requests.message()).await;
+        let request = request.unwrap().unwrap().unwrap();
+        assert_eq!(request.resource_name, "gw-east");
+        let response = StatsResponse {
+            request_id: request.request_id,
+            result: Some(stats_response::Result::Stats(b"server.live: 1".to_vec())),
+        };
+        stats.send(response).await.unwrap();
+    };
+    let path = format!("/meshes/default/dataplanes/{}/stats", super::NAMES[2]);
+    let (response, ()) = tokio::join!(global.send("GET", &path, &[], None), respond);
+    assert_eq!(response.body, "server.live: 1");
     playground.stop().await;
 }

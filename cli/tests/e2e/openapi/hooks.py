@@ -122,7 +122,7 @@ def make_valid(case):
         case "explainClientRequest":
             case.query = {"zone": "east"}
             body = {"mesh": "default", "proxy": "sidecar", "host": "127.0.0.1", "request": {**HTTP_REQUEST, "port": 10001}}
-        case "acceptKumaZone":
+        case "acceptKumaZone" | "reviewZoneAdoption" | "adoptZone":
             call("PUT", "/zones/kuma", json={"type": "Zone", "name": "kuma"})
             case.path_parameters = {"name": "kuma"}
         case "issueJoinToken":

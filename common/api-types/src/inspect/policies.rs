@@ -85,7 +85,7 @@ pub struct InspectedHost {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InspectedRoute {
-    /// Name of the MeshGatewayRoute.
+    /// Name of the route.
     pub route: String,
     /// Backends of the route.
     pub destinations: Vec<InspectedDestination>,
@@ -154,4 +154,25 @@ pub struct DataplaneRules {
     pub total: usize,
     /// Always empty.
     pub items: Vec<Value>,
+}
+
+/// A value that `targetRef` policies give a proxy, and the policy that set it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyValue {
+    /// `proxy`, `inbound :PORT` or `listener HOSTNAME:PORT`.
+    pub part: String,
+    /// The traffic that the value applies to, such as `from all` or `to MeshService web:80`. Empty
+    /// if the kind has one configuration for the whole part.
+    pub traffic: String,
+    /// Kind of the policy.
+    pub kind: String,
+    /// Path of the value in the merged configuration, such as `http.requestTimeout`.
+    pub field: String,
+    /// The value. `null` for a MeshProxyPatch, which can contain private keys.
+    pub value: Value,
+    /// Name of the policy that set the value.
+    pub policy: String,
+    /// Path of the value in that policy, such as `spec.to[0].default.http.requestTimeout`.
+    pub policy_field: String,
 }

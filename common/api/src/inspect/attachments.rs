@@ -6,8 +6,10 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_resource::ResourceKey;
 use torii_resource::policy::{self, Policy};
 use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::targetref::MatchedPolicies;
 
 use super::tables::{PolicyTable, PolicyTables, proxy_tags};
+use super::target_refs::keys;
 
 /// Default address of an outbound.
 const LOOPBACK: &str = "127.0.0.1";
@@ -35,15 +37,24 @@ impl Attachment {
 }
 
 /// Returns a proxy's attachment points that have at least one policy, sorted.
-pub(super) fn attachments(tables: &PolicyTables, networking: &Networking) -> Vec<Attachment> {
+///
+/// `whole` and `inbounds` are the targetRef policies of the proxy and of each inbound. As in Kuma,
+/// all of them are listed at the proxy.
+pub(super) fn attachments(
+    tables: &PolicyTables,
+    networking: &Networking,
+    (whole, inbounds): &(MatchedPolicies, Vec<MatchedPolicies>),
+) -> Vec<Attachment> {
     let tags = proxy_tags(networking);
     let proxy: Vec<&Tags> = tags.iter().collect();
     let mut attachments = vec![Attachment {
         kind: "dataplane",
-        policies: tables.trace(&proxy).cloned().into_iter().collect(),
+        policies: (tables.trace(&proxy).into_iter().chain(keys(whole)))
+            .cloned()
+            .collect(),
         ..Attachment::default()
     }];
-    for inbound in &networking.inbound {
+    for (inbound, matched) in networking.inbound.iter().zip(inbounds) {
         let address = address_or(&inbound.address, &networking.address);
         let workload_port = match inbound.service_port {
             0 => inbound.port,
@@ -53,7 +64,7 @@ pub(super) fn attachments(tables: &PolicyTables, networking: &Networking) -> Vec
             kind: "inbound",
             name: format!("{address}:{}:{workload_port}", inbound.port),
             service: inbound.tags.get(SERVICE).cloned().unwrap_or_default(),
-            policies: inbound_policies(tables, &inbound.tags),
+            policies: inbound_policies(tables, &inbound.tags, matched),
         });
     }
     for outbound in &networking.outbound {
@@ -87,12 +98,17 @@ pub(super) fn attachments(tables: &PolicyTables, networking: &Networking) -> Vec
 }
 
 /// Returns the policies of an inbound: the best-matching TrafficPermission, and all matching
-/// policies of the other kinds.
-fn inbound_policies(tables: &PolicyTables, tags: &Tags) -> Vec<ResourceKey> {
+/// policies of the other kinds. A MeshTrafficPermission replaces the TrafficPermission.
+fn inbound_policies(
+    tables: &PolicyTables,
+    tags: &Tags,
+    matched: &MatchedPolicies,
+) -> Vec<ResourceKey> {
     fn keys<K: torii_resource::Kind>(policies: Vec<&Policy<K>>) -> Vec<ResourceKey> {
         policies.iter().map(|policy| policy.key.clone()).collect()
     }
     let permission = policy::for_inbound(&tables.permissions, tags);
+    let permission = permission.filter(|_| matched.named("MeshTrafficPermission").is_empty());
     [
         keys(permission.into_iter().collect()),
         keys(policy::all_for_inbound(&tables.fault_injections, tags)),

@@ -6,8 +6,9 @@ use torii_proto::kuma::mesh::v1alpha1::MeshGateway as Spec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_resource::kinds::MeshGateway;
+use torii_resource::meta::label;
 use torii_resource::tags::{TagRank, Tags, match_rank};
-use torii_resource::{Kind as _, Resource, ResourceKey};
+use torii_resource::{Kind as _, Resource};
 use torii_store::View;
 
 /// The MeshGateways of a mesh.
@@ -23,19 +24,26 @@ impl<'a> Gateways<'a> {
 
     /// Returns the MeshGateway that selects the proxy most specifically. Ties go to the newest,
     /// then to the first by name. Returns `None` if the proxy is not a builtin gateway or nothing
-    /// selects it.
+    /// selects it. A zone's own MeshGateway selects only proxies of that zone.
     pub(super) fn select_for_proxy(
         &self,
+        dataplane: &Resource,
         networking: &Networking,
-    ) -> Option<(&'a ResourceKey, &Spec)> {
+    ) -> Option<(&'a Resource, &Spec)> {
         let proxy = networking.gateway.as_ref()?;
         if proxy.r#type() != GatewayType::Builtin {
             return None;
         }
         let candidates = self.0.iter().filter_map(|(resource, spec)| {
+            let zones = resource
+                .label(label::ZONE)
+                .zip(dataplane.label(label::ZONE));
+            if resource.label(label::ORIGIN) == Some("zone") && zones.is_some_and(|(a, b)| a != b) {
+                return None;
+            }
             let name = Reverse(resource.key.name.as_str());
             let order = (rank(spec, &proxy.tags)?, resource.created, name);
-            Some((order, (&resource.key, spec)))
+            Some((order, (*resource, spec)))
         });
         let best = candidates.max_by(|(a, _), (b, _)| a.cmp(b));
         best.map(|(_, best)| best)

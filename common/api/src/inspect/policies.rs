@@ -1,14 +1,14 @@
 //! Computes which policies apply to the proxies of a mesh, and where (control-plane-api §9.1).
 //!
-//! Covers Kuma's source/destination policies, matched by `torii_resource::policy`. Opaque kinds
-//! apply to nothing.
+//! Source/destination policies are matched by `torii_resource::policy`, and targetRef policies by
+//! `torii_resource::targetref`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::inspect::ResourceMetadata;
 use torii_api_types::inspect::policies::{
     DataplanePolicies, InspectedDestination, InspectedHost, InspectedListener, InspectedRoute,
-    MatchedDataplane, MatchedDataplanes, MeshScopedName, PolicyAttachment,
+    MatchedDataplane, MatchedDataplanes, MeshScopedName, PolicyAttachment, PolicyValue,
 };
 use torii_proto::kuma::mesh::v1alpha1::MeshGateway;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
@@ -17,14 +17,17 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::conf::Route;
 use torii_resource::kinds::{Dataplane, MeshGatewayRoute};
 use torii_resource::tags::{Tags, match_rank};
+use torii_resource::targetref::MatchedPolicies;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::View;
 
 use super::attachments::attachments;
 use super::document::metadata;
 use super::gateway::Gateways;
-use super::proxy::networking;
+use super::policy_values::PolicyValueCollector;
+use super::proxy::{is_builtin_gateway, networking};
 use super::tables::{PolicyTables, proxy_tags};
+use super::target_refs::{self, TargetRefs};
 
 const ANY_HOST: &str = "*";
 
@@ -34,57 +37,117 @@ pub(super) struct Policies<'a> {
     mesh: &'a str,
     gateways: Gateways<'a>,
     tables: PolicyTables,
-    routes: Vec<(String, <MeshGatewayRoute as torii_resource::Kind>::Spec)>,
+    target_refs: TargetRefs<'a>,
+    routes: Vec<(
+        ResourceKey,
+        <MeshGatewayRoute as torii_resource::Kind>::Spec,
+    )>,
 }
 
 impl<'a> Policies<'a> {
-    pub(super) fn for_mesh(view: &'a View, mesh: &'a str) -> Self {
+    /// `local_zone` is empty on the global control plane.
+    pub(super) fn for_mesh(view: &'a View, mesh: &'a str, local_zone: &'a str) -> Self {
         let routes = view.list_in(MeshGatewayRoute::DESCRIPTOR.name, mesh);
         let routes = routes.filter_map(|route| {
             let spec = route.decode::<MeshGatewayRoute>().ok()?;
-            Some((route.key.name.clone(), spec))
+            Some((route.key.clone(), spec))
         });
         Self {
             view,
             mesh,
             gateways: Gateways::for_mesh(view, mesh),
             tables: PolicyTables::for_mesh(view, mesh),
+            target_refs: TargetRefs::for_mesh(view, mesh, local_zone),
             routes: routes.collect(),
         }
     }
 
-    /// Returns the policies that apply to a proxy.
+    /// Returns the MeshGateway of a builtin gateway, and its listeners on that proxy.
+    fn gateway(
+        &self,
+        dataplane: &Resource,
+        networking: &Networking,
+    ) -> Option<(&ResourceKey, Vec<ProxyListener<'_>>)> {
+        let (gateway, spec) = self.gateways.select_for_proxy(dataplane, networking)?;
+        let listeners = tagged_listeners(spec, networking).into_iter();
+        let listeners = listeners.map(|(spec, tags)| ProxyListener {
+            matched: self.target_refs.for_listener(dataplane, gateway, &tags),
+            spec,
+            tags,
+        });
+        Some((&gateway.key, listeners.collect()))
+    }
+
+    /// Returns the policies that apply to a proxy. Kuma's format has room for one policy of each
+    /// kind for a gateway, which is the strongest of its last listener.
     pub(super) fn for_proxy(&self, dataplane: &Resource) -> DataplanePolicies {
         let networking = networking(dataplane).unwrap_or_default();
-        let Some((gateway, spec)) = self.gateways.select_for_proxy(&networking) else {
-            let items = self.attachments(&networking, None);
+        let Some((gateway, listeners)) = self.gateway(dataplane, &networking) else {
+            let items = self.attachments(dataplane, &networking, None);
             return DataplanePolicies::SidecarDataplane {
                 total: items.len(),
                 items,
             };
         };
+        let mut policies = self.proxy_wide_policies(&networking);
+        let matched = listeners.iter().flat_map(|it| it.matched.iter());
+        policies.extend(matched.filter(|it| !it.is_route()).map(|it| it.key.clone()));
         DataplanePolicies::MeshGatewayDataplane {
             gateway: name_of(gateway),
-            listeners: self.listeners(spec, &networking, None),
-            policies: self.metadata_by_kind(&self.proxy_wide_policies(&networking)),
+            listeners: self.listeners(&listeners, None),
+            policies: self.metadata_by_kind(&policies),
         }
     }
 
-    /// Returns the proxies that a policy applies to.
+    /// Returns the values that targetRef policies give a proxy.
+    pub(super) fn values(&self, dataplane: &Resource) -> Vec<PolicyValue> {
+        let networking = networking(dataplane).unwrap_or_default();
+        let zone = self.target_refs.zone_of(dataplane);
+        let mut collector = PolicyValueCollector::new(self.view, self.mesh, zone);
+        if let Some((_, listeners)) = self.gateway(dataplane, &networking) {
+            for ProxyListener { spec, matched, .. } in listeners {
+                let part = format!("listener {}:{}", spec.hostname, spec.port);
+                collector.add_inbound(&part, &matched);
+                collector.add_outbound(&part, &matched);
+            }
+        } else if !is_builtin_gateway(&networking) {
+            let (whole, inbounds) = self.target_refs.for_sidecar(dataplane, &networking);
+            for (inbound, matched) in networking.inbound.iter().zip(&inbounds) {
+                collector.add_inbound(&format!("inbound :{}", inbound.port), matched);
+            }
+            collector.add_outbound("proxy", &whole);
+        }
+        collector.values
+    }
+
+    /// Returns the ports of a builtin gateway that no route is attached to.
+    pub(super) fn ports_without_routes(&self, dataplane: &Resource) -> BTreeSet<u32> {
+        let gateway = self.gateway(dataplane, &networking(dataplane).unwrap_or_default());
+        let listeners = gateway.into_iter().flat_map(|(_, listeners)| listeners);
+        let unrouted = listeners.filter(|listener| self.attached_routes(listener).is_empty());
+        unrouted.map(|listener| listener.spec.port).collect()
+    }
+
+    /// Returns the proxies that a policy or route applies to.
     pub(super) fn matched_proxies(&self, policy: &ResourceKey) -> MatchedDataplanes {
         let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
         dataplanes
             .filter_map(|dataplane| {
                 let networking = networking(dataplane)?;
-                let Some((gateway, spec)) = self.gateways.select_for_proxy(&networking) else {
-                    let attachments = self.attachments(&networking, Some(policy));
+                let Some((gateway, listeners)) = self.gateway(dataplane, &networking) else {
+                    let attachments = self.attachments(dataplane, &networking, Some(policy));
                     return (!attachments.is_empty()).then(|| MatchedDataplane {
                         kind: "SidecarDataplane".to_owned(),
                         attachments: Some(attachments),
                         ..matched(&dataplane.key)
                     });
                 };
-                let listeners = self.listeners(spec, &networking, Some(policy));
+                if policy.kind.as_str() == MeshGatewayRoute::DESCRIPTOR.name {
+                    let mut routes = listeners.iter().flat_map(|it| self.attached_routes(it));
+                    let is_served = routes.any(|attached| attached.route == policy);
+                    return is_served.then(|| matched(&dataplane.key));
+                }
+                let listeners = self.listeners(&listeners, Some(policy));
                 let proxy_wide = self.proxy_wide_policies(&networking);
                 let applies = !listeners.is_empty() || proxy_wide.contains(policy);
                 applies.then(|| MatchedDataplane {
@@ -95,21 +158,6 @@ impl<'a> Policies<'a> {
                 })
             })
             .collect()
-    }
-
-    /// Returns the gateway proxies that serve a MeshGatewayRoute.
-    pub(super) fn route_proxies(&self, route: &str) -> MatchedDataplanes {
-        let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
-        let serving = dataplanes.filter(|dataplane| {
-            let networking = networking(dataplane).unwrap_or_default();
-            let gateway = self.gateways.select_for_proxy(&networking);
-            let listeners = gateway.map(|(_, spec)| tagged_listeners(spec, &networking));
-            listeners.into_iter().flatten().any(|(listener, tags)| {
-                self.attached_routes(listener, &tags)
-                    .any(|attached| attached.route == route)
-            })
-        });
-        serving.map(|dataplane| matched(&dataplane.key)).collect()
     }
 
     /// Maps each kind to the metadata of its single policy.
@@ -146,16 +194,17 @@ impl<'a> Policies<'a> {
     /// just those that this policy applies to.
     fn listeners(
         &self,
-        gateway: &MeshGateway,
-        networking: &Networking,
+        listeners: &[ProxyListener<'_>],
         only: Option<&ResourceKey>,
     ) -> Vec<InspectedListener> {
-        let listeners = tagged_listeners(gateway, networking).into_iter();
-        let listeners = listeners.filter_map(|(listener, tags)| {
-            let hosts = self.hosts(listener, &tags, only);
-            (only.is_none() || !hosts.is_empty()).then(|| InspectedListener {
-                port: listener.port,
-                protocol: listener.protocol().as_str_name().to_owned(),
+        let listeners = listeners.iter().filter_map(|listener| {
+            let hosts = self.hosts(listener, only);
+            // A route applies only where it is attached, which `hosts` shows.
+            let mut policies = listener.matched.iter().filter(|policy| !policy.is_route());
+            let is_selected = only.is_none_or(|only| policies.any(|policy| policy.key == *only));
+            (is_selected || !hosts.is_empty()).then(|| InspectedListener {
+                port: listener.spec.port,
+                protocol: listener.spec.protocol().as_str_name().to_owned(),
                 hosts,
             })
         });
@@ -164,16 +213,17 @@ impl<'a> Policies<'a> {
 
     fn hosts(
         &self,
-        listener: &Listener,
-        tags: &Tags,
+        listener: &ProxyListener<'_>,
         only: Option<&ResourceKey>,
     ) -> Vec<InspectedHost> {
+        let tags = &listener.tags;
         let mut cache: BTreeMap<Tags, Vec<ResourceKey>> = BTreeMap::new();
         let mut hosts: BTreeMap<String, Vec<InspectedRoute>> = BTreeMap::new();
-        for attached in self.attached_routes(listener, tags) {
+        for attached in self.attached_routes(listener) {
+            let is_requested = only == Some(attached.route);
             let destinations: Vec<_> = attached
                 .backends
-                .into_iter()
+                .iter()
                 .filter_map(|backend| {
                     let policies = cache
                         .entry(backend.clone())
@@ -183,18 +233,17 @@ impl<'a> Policies<'a> {
                             tags: backend.clone(),
                             policies: self.metadata_by_kind(policies),
                         }),
-                        Some(only) => policies
-                            .contains(only)
+                        Some(only) => (is_requested || policies.contains(only))
                             .then(|| InspectedDestination::Tags(backend.clone())),
                     }
                 })
                 .collect();
-            if destinations.is_empty() {
+            if destinations.is_empty() && !is_requested {
                 continue;
             }
             for host in attached.hosts {
                 let route = InspectedRoute {
-                    route: attached.route.to_owned(),
+                    route: attached.route.name.clone(),
                     destinations: destinations.clone(),
                 };
                 hosts.entry(host).or_default().push(route);
@@ -206,8 +255,29 @@ impl<'a> Policies<'a> {
             .collect()
     }
 
-    /// Returns the routes attached to a listener with these tags.
-    fn attached_routes<'b>(
+    /// Returns the routes of a listener. MeshHTTPRoutes and MeshTCPRoutes replace MeshGatewayRoutes.
+    fn attached_routes<'b>(&'b self, listener: &'b ProxyListener<'_>) -> Vec<AttachedRoute<'b>> {
+        let routes = listener.matched.named(match listener.spec.protocol() {
+            Protocol::Http | Protocol::Https => "MeshHTTPRoute",
+            _ => "MeshTCPRoute",
+        });
+        let routes = routes.iter().map(|route| {
+            let hostnames = target_refs::route_hostnames(self.view, route);
+            AttachedRoute {
+                route: &route.key,
+                hosts: common_hosts(&listener.spec.hostname, &hostnames),
+                backends: target_refs::route_backends(route).collect(),
+            }
+        });
+        let mut routes: Vec<_> = routes.filter(|route| !route.hosts.is_empty()).collect();
+        if routes.is_empty() {
+            routes.extend(self.gateway_routes(listener.spec, &listener.tags));
+        }
+        routes
+    }
+
+    /// Returns the MeshGatewayRoutes that select a listener with these tags.
+    fn gateway_routes<'b>(
         &'b self,
         listener: &'b Listener,
         tags: &'b Tags,
@@ -233,7 +303,7 @@ impl<'a> Policies<'a> {
                 hosts,
                 backends: backends
                     .into_iter()
-                    .map(|backend| &backend.destination)
+                    .map(|backend| backend.destination.clone())
                     .collect(),
             })
         })
@@ -250,10 +320,15 @@ impl<'a> Policies<'a> {
     /// the attachment points of this policy.
     fn attachments(
         &self,
+        dataplane: &Resource,
         networking: &Networking,
         only: Option<&ResourceKey>,
     ) -> Vec<PolicyAttachment> {
-        let all = attachments(&self.tables, networking).into_iter();
+        let matched = match is_builtin_gateway(networking) {
+            true => (MatchedPolicies::default(), Vec::new()),
+            false => self.target_refs.for_sidecar(dataplane, networking),
+        };
+        let all = attachments(&self.tables, networking, &matched).into_iter();
         let selected =
             all.filter(|attachment| only.is_none_or(|only| attachment.policies.contains(only)));
         let points = selected.map(|attachment| {
@@ -286,10 +361,18 @@ fn name_of(key: &ResourceKey) -> MeshScopedName {
 
 /// A route attached to a listener.
 struct AttachedRoute<'a> {
-    route: &'a str,
+    route: &'a ResourceKey,
     hosts: BTreeSet<String>,
     /// Tags of its backends.
-    backends: BTreeSet<&'a Tags>,
+    backends: BTreeSet<Tags>,
+}
+
+/// A listener of a MeshGateway on one proxy.
+struct ProxyListener<'a> {
+    spec: &'a Listener,
+    /// The merged tags of the proxy, the MeshGateway and the listener.
+    tags: Tags,
+    matched: MatchedPolicies,
 }
 
 /// Returns a gateway's listeners on one proxy, each with the merged tags that routes and policies

@@ -5,17 +5,21 @@ use std::sync::Arc;
 use axum::response::Response;
 use http::StatusCode;
 use serde::Serialize;
-use torii_api_types::inspect::policies::{DataplanePolicies, DataplaneRules, MatchedDataplanes};
+use torii_api_types::inspect::ResourceMetadata;
+use torii_api_types::inspect::policies::{
+    DataplanePolicies, DataplaneRules, MatchedDataplanes, PolicyValue,
+};
 use torii_api_types::parameters::ConsistencyParameter;
+use torii_api_types::resources::ResourceList;
 use torii_auth::Action;
-use torii_resource::kinds::{Dataplane, MeshGateway, MeshGatewayRoute};
-use torii_resource::{Kind as _, Resource, ResourceKey, Scope, registry};
+use torii_resource::kinds::{Dataplane, MeshGateway};
+use torii_resource::{Resource, ResourceKey, Scope, registry};
 use torii_runtime::blocking_pool;
 use torii_store::View;
 use utoipa_axum::routes;
 
 use super::policies::{Policies, matched};
-use super::proxy;
+use super::{document, local_zone, proxy};
 use crate::authn::authz;
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::require_mesh;
@@ -29,6 +33,13 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .route(Action::ReadStatus, || routes!(gateway_dataplanes))
         .route(Action::ReadStatus, || routes!(policy_dataplanes))
+        .route(Action::ReadStatus, || routes!(policy_dataplane_names))
+        // `kumactl inspect --new-api` spells the path with a hyphen (targetref §6.2).
+        .also_at(
+            "/meshes/{mesh}/{kind}/{name}/-resources/dataplanes",
+            "listPolicyDataplaneNamesForKumactl",
+        )
+        .route(Action::ReadProxyConfig, || routes!(policy_values))
         .route(Action::ReadStatus, || routes!(dataplane_policies))
         .route(Action::ReadStatus, || routes!(dataplane_rules))
 }
@@ -79,23 +90,86 @@ async fn policy_dataplanes(
     UrlPath((mesh, kind, name)): UrlPath<(String, String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let kind = registry::by_plural(&kind).filter(|kind| kind.descriptor.scope == Scope::Mesh);
-    let kind = kind.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    authz::check_read(&request.identity, &kind.descriptor)?;
-    let view = current_view(&request).await?;
-    require_mesh(&view, &mesh)?;
-    let key = ResourceKey::new(kind.descriptor.name, &mesh, &name);
-    if view.get(&key).is_none() {
-        return Err(Problem::not_found(title::RETRIEVE));
-    }
+    let (view, key) = find_policy(&request, &mesh, &kind, &name).await?;
+    let zone = local_zone(&request);
+    scan_mesh(move || Policies::for_mesh(&view, &mesh, &zone).matched_proxies(&key)).await
+}
+
+/// Lists the names and labels of the Dataplanes that a policy or route applies to.
+#[utoipa::path(
+    get,
+    path = "/meshes/{mesh}/{kind}/{name}/_resources/dataplanes",
+    operation_id = "listPolicyDataplaneNames",
+    tag = "Inspection",
+    params(
+        ("kind" = String, Path, description = "Plural of the kind, such as `retries`."),
+        ConsistencyParameter,
+    ),
+    responses(
+        (status = 200, description = "All Dataplanes.", body = ResourceList<ResourceMetadata>),
+        (status = 404, description = "The kind, the policy or its mesh does not exist."),
+    ),
+)]
+async fn policy_dataplane_names(
+    UrlPath((mesh, kind, name)): UrlPath<(String, String, String)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let (view, key) = find_policy(&request, &mesh, &kind, &name).await?;
+    let zone = local_zone(&request);
     scan_mesh(move || {
-        let policies = Policies::for_mesh(&view, &key.mesh);
-        match key.kind.as_str() == MeshGatewayRoute::DESCRIPTOR.name {
-            true => policies.route_proxies(&key.name),
-            false => policies.matched_proxies(&key),
+        let matched = Policies::for_mesh(&view, &mesh, &zone).matched_proxies(&key);
+        let names = matched.items.iter().map(|item| &item.dataplane.name);
+        let found = names.filter_map(|name| view.get(&ResourceKey::of::<Dataplane>(&mesh, name)));
+        ResourceList {
+            total: matched.total,
+            items: found
+                .map(|dataplane| document::metadata(dataplane))
+                .collect(),
+            next: None,
         }
     })
     .await
+}
+
+/// Returns the current view and the key of a resource in it that the caller may read.
+async fn find_policy(
+    request: &AuthenticatedRequest,
+    mesh: &str,
+    plural: &str,
+    name: &str,
+) -> Result<(View, ResourceKey), Problem> {
+    let kind = registry::by_plural(plural).filter(|kind| kind.descriptor.scope == Scope::Mesh);
+    let kind = kind.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
+    authz::check_read(&request.identity, &kind.descriptor)?;
+    let view = current_view(request).await?;
+    require_mesh(&view, mesh)?;
+    let key = ResourceKey::new(kind.descriptor.name, mesh, name);
+    if view.get(&key).is_none() {
+        return Err(Problem::not_found(title::RETRIEVE));
+    }
+    Ok((view, key))
+}
+
+/// Lists the values that targetRef policies give a Dataplane, and the policy that set each.
+#[utoipa::path(
+    get,
+    path = "/torii/proxies/{mesh}/{name}/policies",
+    operation_id = "listProxyPolicyValues",
+    tag = "Inspection",
+    params(ConsistencyParameter),
+    responses(
+        (status = 200, description = "The values.", body = [PolicyValue]),
+        (status = 404, description = "The Dataplane or its mesh does not exist."),
+    ),
+)]
+async fn policy_values(
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    request.require(Action::ReadProxyConfig)?;
+    let (view, zone) = (current_view(&request).await?, local_zone(&request));
+    let dataplane = find_dataplane(&view, &mesh, &name)?;
+    scan_mesh(move || Policies::for_mesh(&view, &mesh, &zone).values(&dataplane)).await
 }
 
 /// Lists the policies that apply to a Dataplane.
@@ -116,13 +190,11 @@ async fn dataplane_policies(
 ) -> Result<Response, Problem> {
     let view = current_view(&request).await?;
     let dataplane = find_dataplane(&view, &mesh, &name)?;
-    scan_mesh(move || Policies::for_mesh(&view, &mesh).for_proxy(&dataplane)).await
+    let zone = local_zone(&request);
+    scan_mesh(move || Policies::for_mesh(&view, &mesh, &zone).for_proxy(&dataplane)).await
 }
 
-/// Lists the `targetRef` rules of a Dataplane.
-///
-/// The list is empty, because Kuma's `targetRef` policies have no effect in Torii. `kumactl` 2.4
-/// requests it together with the policies.
+/// Returns an empty list of rules for `kumactl` 2.4, which requests it together with the policies.
 #[utoipa::path(
     get,
     path = "/meshes/{mesh}/dataplanes/{name}/rules",

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use torii_api_types::inspect::{
-    AgentVersionInfo, DataplaneOverview, EnvoyVersionInfo, ProxyCertificateInsight, ProxyInsight, ProxySubscription,
-    ProxySubscriptionStatus, ProxyVersions, ResponseCounts,
+    AgentVersionInfo, DataplaneOverview, EnvoyVersionInfo, ProxyCertificateInsight, ProxyInsight,
+    ProxySubscription, ProxySubscriptionStatus, ProxyVersions, ResponseCounts,
 };
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 use torii_resource::kinds::Dataplane;
 use torii_resource::meta::label;
@@ -48,7 +49,7 @@ impl<'a> Proxies<'a> {
             "" => dataplane.key.kind.as_str(),
             mesh => mesh,
         };
-        let get = |name: &str| self.0.get(&(zone, &format!("{mesh}/{name}"))).copied();
+        let get = |name: &str| self.0.get(&(zone, &*format!("{mesh}/{name}"))).copied();
         // The insights of a Kuma zone have the stored name.
         let from_kuma = get(&dataplane.key.name).filter(|(zone, _)| zone.kind == "kuma");
         from_kuma.or_else(|| get(name))
@@ -180,12 +181,18 @@ pub(super) fn dataplanes_using_gateway<'a>(
     let gateways = Gateways::for_mesh(view, &gateway.mesh);
     let dataplanes = view.list_in(Dataplane::DESCRIPTOR.name, &gateway.mesh);
     dataplanes.filter_map(move |dataplane| {
-        let (selected, _) = gateways.select_for_proxy(&networking(dataplane)?)?;
-        (selected == gateway).then_some(&dataplane.key)
+        let (selected, _) = gateways.select_for_proxy(dataplane, &networking(dataplane)?)?;
+        (selected.key == *gateway).then_some(&dataplane.key)
     })
 }
 
 /// Returns a Dataplane's networking, or `None` if it has none or cannot be decoded.
 pub(super) fn networking(dataplane: &Resource) -> Option<Networking> {
     dataplane.decode::<Dataplane>().ok()?.networking
+}
+
+/// Returns whether a proxy is a builtin gateway.
+pub(super) fn is_builtin_gateway(networking: &Networking) -> bool {
+    let gateway = networking.gateway.as_ref();
+    gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin)
 }

@@ -157,6 +157,11 @@ async fn config_by_type(
     UrlPath((mesh, name)): UrlPath<(String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
+    if request.parameter("shadow") == Some("true") {
+        let reason =
+            "shadow policies cannot be previewed; use `torii translate` without their label";
+        return Err(Problem::bad_request(reason));
+    }
     let subject = config_subject(mesh, name, ConfigForm::ByType);
     run_query(source, subject, &request).await
 }

@@ -265,7 +265,7 @@ type: Dataplane
 name: server
 networking: {address: 10.0.0.3, inbound: [{port: 80, tags: {kuma.io/service: backend, kuma.io/protocol: http}}]}";
 
-async fn store(fixture: &Fixture, text: &str) {
+pub(crate) async fn store(fixture: &Fixture, text: &str) {
     for document in universal::parse(text, "test").unwrap() {
         let parsed = document.resource;
         let resource = Resource {
@@ -279,7 +279,7 @@ async fn store(fixture: &Fixture, text: &str) {
     }
 }
 
-async fn inspect_fixture() -> Fixture {
+pub(crate) async fn inspect_fixture() -> Fixture {
     let fixture = Fixture::global().await;
     let fixture =
         fixture.with_routes(routes().with_extension(InsightSource(Arc::new(RecordedZones))));

@@ -14,6 +14,7 @@ mod crud;
 mod fixture;
 mod input;
 mod inspect;
+mod inspect_target_refs;
 mod lists;
 mod lockout;
 mod maintenance;

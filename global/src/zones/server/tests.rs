@@ -4,6 +4,7 @@
 mod backups;
 mod fixture;
 mod fleet;
+mod hold;
 mod queries;
 
 use std::collections::BTreeSet;

@@ -55,7 +55,7 @@ impl Fixture {
                 admission.engine.status(),
                 admission.snapshots.clone(),
                 admission.status_table.clone(),
-crate::pki::certificates::ProxyCertificates::new(torii_runtime::clock::now),
+                crate::pki::certificates::ProxyCertificates::new(torii_runtime::clock::now),
             ),
             kds_status: Arc::new(watch::Sender::new(KdsClientStatus::default())),
             reconnect: Arc::new(Notify::new()),

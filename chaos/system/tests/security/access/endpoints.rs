@@ -267,6 +267,24 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Both,
         Method::GET,
+        "/meshes/{mesh}/{kind}/{name}/_resources/dataplanes",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/{kind}/{name}/-resources/dataplanes",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/proxies/{mesh}/{name}/policies",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
         "/meshes/{mesh}/dataplanes/{name}/rules",
         Action::ReadStatus,
     ),

@@ -15,24 +15,28 @@ use torii_api::{ServerInfo, TokenKeys};
 use torii_auth::token::{ZoneClaims, issue};
 use torii_auth::{SigningKey, TokenFamily};
 use torii_kds::kuma::{
-    MAX_MESSAGE_BYTES, NodeInfo, ZoneInstanceId, add_zone_headers, encode_request,
+    MAX_MESSAGE_BYTES, NodeInfo, ZoneInstanceId, add_zone_headers, encode_request, encode_response,
 };
 use torii_kds::receiver;
+use torii_kds::scope::{SyncScope, Variant};
+use torii_kds::sender::SenderResponse;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_proto::kuma::system::v1alpha1::Config as ConfigSpec;
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_proto::torii::status::v1::{ReportAck, ZoneReport};
 use torii_resource::Resource;
-use torii_resource::kinds::Config;
+use torii_resource::kinds::{Config, Dataplane};
 use torii_runtime::{ServeOptions, bind, clock, serve_plain};
 use torii_store::{Change, Proposal, Store};
 
 use crate::cluster::CLUSTER_ID;
 use crate::status::gossip::SharedStatus;
 use crate::zones::server::{KdsServerState, router};
+use crate::zones::session::ensure_zone;
 use crate::zones::sync_limit::SyncLimits;
-use crate::zones::{Encoder, ZoneRegistry, resync};
+use crate::zones::{Encoder, ZoneRegistry, hold, resync};
 
 pub(super) static KEY: LazyLock<SigningKey> =
     LazyLock::new(|| SigningKey::from_bytes(torii_testing::RSA_KEY).unwrap());
@@ -134,12 +138,24 @@ impl Downstream {
         Self::open_as(fixture, "Config", None).await
     }
 
-    /// Opens the stream without Torii's node metadata, as a Kuma zone does.
+    /// Opens the stream without Torii's node metadata, as a Kuma zone that is not held does.
     pub(super) async fn open_as_kuma(fixture: &Fixture) -> Result<Self, Status> {
+        let store = &fixture.zones.store;
+        ensure_zone(&fixture.zones, "east").await.unwrap();
+        hold::register(store, "east").await?;
+        hold::record_proxies(store, "east", false).await.unwrap();
         Self::open_with(fixture, "east", "Config", None, |first| {
             first.node.as_mut().unwrap().metadata = None;
         })
         .await
+    }
+
+    /// Opens the stream as a Kuma zone that connects for the first time.
+    pub(super) async fn open_unknown_kuma(fixture: &Fixture, type_name: &str) -> Self {
+        let opened = Self::open_with(fixture, "east", type_name, None, |first| {
+            first.node.as_mut().unwrap().metadata = None;
+        });
+        opened.await.unwrap()
     }
 
     /// Opens the stream with a subscription to `type_name`. Without `process`, it acts as an older
@@ -258,6 +274,29 @@ impl Upstream {
         };
         up.next().await.unwrap();
         up
+    }
+
+    /// Sends the Dataplanes with these names, and waits for the ACK.
+    pub(super) async fn send_proxies(&mut self, names: &[&str]) {
+        let scope = SyncScope::ToGlobal {
+            zone: Arc::from("east"),
+            variant: Variant::Hashed,
+        };
+        let entries = names.iter().map(|name| {
+            let proxy = Resource::new::<Dataplane>("default", name, &kuma::Dataplane::default());
+            Arc::new(scope.entry(&proxy).unwrap())
+        });
+        let response = SenderResponse {
+            type_name: torii_resource::KindName::new("Dataplane"),
+            nonce: "proxies".to_owned(),
+            entries: entries.collect(),
+            removed: Vec::new(),
+            checkpoint: None,
+            full: true,
+        };
+        let response = encode_response(&response, "east");
+        self.responses.send(response).await.unwrap();
+        while self.next().await.unwrap().response_nonce != "proxies" {}
     }
 
     async fn next(&mut self) -> Result<DeltaDiscoveryRequest, Status> {

@@ -1,0 +1,65 @@
+//! A recorded Kuma zone that already has proxies when it first connects.
+
+use serde_json::Value;
+use torii_local::{Playground, wait_until};
+
+use super::{FakeZone, NAMES, ZONE, connect, first_responses, wait_for_dataplanes};
+use crate::https::admin_client;
+use crate::kuma_fixtures::load_fixture;
+use crate::kuma_zone::FakeKumaZone;
+use crate::recorded::{message, messages};
+use crate::{DEADLINE, without_envoy};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_with_proxies_is_held_across_restart_until_adopted() {
+    let mut options = without_envoy().nodes(1).zones(&[]);
+    options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
+    let playground = Playground::start(options).await.unwrap();
+    let torii = async |arguments: &[&str], input: &str| {
+        let output = playground.torii(arguments, input).await;
+        output.map_err(|error| error.to_string())
+    };
+    let kds = load_fixture("kds", "connect");
+    let mut zone = FakeZone::open(&connect(&playground).await).await;
+    zone.serve(&first_responses(&kds)).await;
+    wait_for_dataplanes(&admin_client(&playground).await, &NAMES).await;
+
+    playground.node(0).unwrap().restart().await.unwrap();
+    wait_until("the hold is reported after a restart", DEADLINE, || async {
+        let status = torii(&["status", "-o", "json"], "").await?;
+        status
+            .contains("adopt-zone east")
+            .then_some(())
+            .ok_or(status)
+    })
+    .await
+    .unwrap();
+    let subscriptions = messages(&kds, "GlobalToZoneSync", "client->server").map(message);
+    let mut subscriber =
+        FakeKumaZone::subscribe(&playground, &subscriptions.collect::<Vec<_>>()).await;
+    let review = torii(&["global", "adopt-zone", ZONE], "").await.unwrap();
+    let removed = format!("Dataplane default/{}: no MeshGateway selects", NAMES[2]);
+    assert!(review.contains(&removed), "{review}");
+    let global = admin_client(&playground).await;
+    wait_until("the zone is connected", DEADLINE, || async {
+        let status = global.get("/torii/status").await;
+        let is_connected = status["zones"][0]["connected"] == true;
+        is_connected.then_some(()).ok_or_else(|| status.to_string())
+    })
+    .await
+    .unwrap();
+    torii(&["status", "--check"], "").await.unwrap_err();
+    let apply = ["apply", "-f", "-", "--wait=1s"];
+    let failure = torii(&apply, "{type: Mesh, name: late}").await.unwrap_err();
+    assert!(failure.contains("adopt-zone east"), "{failure}");
+
+    let accept = ["global", "adopt-zone", ZONE, "--accept", "-o", "json"];
+    let accepted: Value = serde_json::from_str(&torii(&accept, "").await.unwrap()).unwrap();
+    assert_eq!(accepted["held"], true);
+    let meshes = subscriber.next_of_kind("Mesh").await.resources;
+    let has_late = meshes.iter().any(|mesh| mesh.name == "late.");
+    assert!(has_late, "a response preceded the adoption: {meshes:?}");
+    let status = torii(&["status", "-o", "json"], "").await.unwrap();
+    assert!(!status.contains("adopt-zone"), "{status}");
+    playground.stop().await;
+}
