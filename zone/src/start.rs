@@ -217,7 +217,7 @@ impl Components {
             &config.name,
             store.clone(),
             snapshots.clone(),
-            certificates,
+            certificates: certificates.clone(),
             endpoint_health.clone(),
         );
         if config.sets_scoped_routes {
@@ -267,7 +267,7 @@ impl Components {
             handle.status(),
             snapshots.clone(),
             status_table.clone(),
-            certificates.clone(),
+            certificates,
         );
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
         let server_info = Arc::new(ServerInfo::for_current_process(&config.name));

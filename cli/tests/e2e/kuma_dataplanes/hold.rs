@@ -24,7 +24,7 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     zone.serve(&first_responses(&kds)).await;
     wait_for_dataplanes(&admin_client(&playground).await, &NAMES).await;
 
-    playground.node(0).unwrap().restart().await.unwrap();
+    playground.global(0).unwrap().restart().await.unwrap();
     wait_until("the hold is reported after a restart", DEADLINE, || async {
         let status = torii(&["status", "-o", "json"], "").await?;
         status

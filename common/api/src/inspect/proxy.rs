@@ -49,10 +49,13 @@ impl<'a> Proxies<'a> {
             "" => dataplane.key.kind.as_str(),
             mesh => mesh,
         };
-        let get = |name: &str| self.0.get(&(zone, &*format!("{mesh}/{name}"))).copied();
+        let get = |name: &str| {
+            let id = format!("{mesh}/{name}");
+            self.0.get(&(zone, id.as_str())).copied()
+        };
         // The insights of a Kuma zone have the stored name.
         let from_kuma = get(&dataplane.key.name).filter(|(zone, _)| zone.kind == "kuma");
-        from_kuma.or_else(|| get(name))
+        from_kuma.or_else(|| get(&name))
     }
 
     pub(super) fn overview(&self, dataplane: &Resource, local_zone: &str) -> DataplaneOverview {

@@ -59,7 +59,7 @@ async fn lost_proxy_is_reported_until_dataplane_is_deleted() {
             zone.admission.engine.status(),
             zone.admission.snapshots.clone(),
             zone.admission.status_table.clone(),
-            crate::pki::certificates::ProxyCertificates::new(torii_runtime::clock::now),
+            crate::pki::certificates::ProxyCertificates::new(clock::now),
         )
     };
     let reason = |inventory: &ProxyInventory| {
@@ -102,7 +102,7 @@ async fn zone_is_idle_when_no_connected_proxy_has_pending_config() {
         admission.engine.status(),
         admission.snapshots.clone(),
         admission.status_table.clone(),
-        crate::pki::certificates::ProxyCertificates::new(torii_runtime::clock::now),
+        crate::pki::certificates::ProxyCertificates::new(clock::now),
     );
     let stream = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     let reporter = admission
