@@ -217,7 +217,7 @@ impl Components {
             &config.name,
             store.clone(),
             snapshots.clone(),
-            certificates: certificates.clone(),
+            certificates.clone(),
             endpoint_health.clone(),
         );
         if config.sets_scoped_routes {

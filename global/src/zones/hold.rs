@@ -10,8 +10,9 @@ use bytes::Bytes;
 use tonic::Status;
 
 use torii_api_types::status::ReportedZone;
+use torii_resource::kinds::Dataplane;
 use torii_resource::meta::label;
-use torii_resource::{Resource, ResourceKey};
+use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal, Store, View};
 
 use super::{recovery, zone_type};
@@ -103,18 +104,15 @@ async fn transition(
 }
 
 /// Creates the record of a Kuma zone if it has none. Call this before storing any of its resources,
-/// because stored resources show that a zone without a record was connected before an upgrade.
+/// because stored Dataplanes show that a zone without a record was connected before an upgrade.
 ///
 /// # Errors
 /// Fails if the store is unavailable.
 pub(super) async fn register(store: &Store, zone: &str) -> Result<(), Status> {
     let initial = |view: &View| {
-        let is_own = |resource: &Resource| {
-            resource.label(label::ORIGIN) == Some("zone")
-                && resource.label(label::ZONE) == Some(zone)
-        };
-        let was_attached =
-            !recovery::is_sent_by_torii(view, zone) && view.iter().any(|resource| is_own(resource));
+        let mut proxies = view.list(Dataplane::DESCRIPTOR.name);
+        let was_attached = !recovery::is_sent_by_torii(view, zone)
+            && proxies.any(|proxy| proxy.label(label::ZONE) == Some(zone));
         match was_attached {
             true => HoldState::Attached,
             false => HoldState::Unchecked,
