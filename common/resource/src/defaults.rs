@@ -176,6 +176,14 @@ pub fn is_default_route(key: &ResourceKey, spec: &kuma::TrafficRoute) -> bool {
     has_default_name(ROUTE_PREFIX, key) && *spec == traffic_route()
 }
 
+/// Returns whether this is the unmodified TrafficPermission that Torii created with the mesh. An
+/// equal one that was applied, or imported from Kuma, is not.
+pub fn is_default_permission(policy: &crate::policy::Policy<TrafficPermission>) -> bool {
+    policy.created.revision == DEFAULT_POLICY_REVISION
+        && has_default_name("allow-all", &policy.key)
+        && policy.spec == traffic_permission()
+}
+
 /// Returns whether the name is `<prefix>-<mesh>`.
 fn has_default_name(prefix: &str, key: &ResourceKey) -> bool {
     let rest = key.name.strip_prefix(prefix);

@@ -83,6 +83,14 @@ fn evaluate_connection<'a>(
         let note = "this is a cross-mesh listener, so the request must come through the sidecar of a mesh with mTLS; a direct connection is closed";
         explanation.notes.push(note.to_owned());
     }
+    explanation
+        .notes
+        .extend(chain.connection_rate.as_ref().map(|rate| {
+            format!(
+                "each proxy accepts {} new connections per {}, and closes the others ({})",
+                rate.connections, rate.interval, rate.source.resource
+            )
+        }));
     match &chain.traffic {
         Traffic::Tcp(route) => {
             reached.backends = &route.backends;
@@ -125,6 +133,10 @@ fn evaluate_request<'a>(
             let policy = &allowed.source.resource;
             format!("requests from proxies that are not among the sources of {policy} get 403")
         }));
+    let faults = host.faults.iter().map(crate::limits::describe_faults);
+    explanation
+        .notes
+        .extend(faults.map(|faults| format!("faults for every request: {faults}")));
     match host.fallback {
         Some(Fallback::Misdirected) => {
             let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";

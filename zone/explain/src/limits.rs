@@ -105,7 +105,7 @@ fn describe_rate_limit(limit: &ir::RateLimit) -> String {
     )
 }
 
-fn describe_faults(faults: &ir::FaultInjection) -> String {
+pub(crate) fn describe_faults(faults: &ir::FaultInjection) -> String {
     let delay = faults
         .delay
         .map(|fault| format!("delay {} % by {}", fault.percentage.get(), fault.value));

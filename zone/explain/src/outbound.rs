@@ -4,6 +4,7 @@
 //! Uses the same translation as the sidecar renderer to determine the listeners, their
 //! destinations and the endpoints. Permissions are those that the destination's sidecars enforce.
 
+mod access;
 mod context;
 mod rule;
 #[cfg(test)]
@@ -18,12 +19,12 @@ use torii_api_types::explain::{
 };
 use torii_ir::{Diagnostics, Endpoint, Endpoints, ResourceRef};
 use torii_mesh::{SidecarView, VipOutbound};
-use torii_resource::kinds::{self, TrafficPermission};
+use torii_resource::ResourceKey;
+use torii_resource::http_path;
+use torii_resource::kinds;
 use torii_resource::tags::SERVICE;
-use torii_resource::{CompactMap, ResourceKey, http_path, policy};
 use torii_translate::outbound::{
-    AddressOutbound, OutboundResolver, ServedOutbound, TargetRule, WeightedDestination,
-    is_passthrough_enabled, outbounds,
+    AddressOutbound, OutboundResolver, ServedOutbound, TargetRule, WeightedDestination, outbounds,
 };
 use torii_translate::traffic::OutboundTraffic;
 use torii_translate::upstream::backend::UpstreamKind;
@@ -83,7 +84,7 @@ fn evaluate_request(
         .and_then(|item| item.names.first())
         .map(ToString::to_string);
     let Some(address) = address else {
-        return unresolved_outcome(context, redirected, explanation);
+        return unresolved_outcome((context, query), redirected, explanation);
     };
     explanation.address = Some(SocketAddr::new(address, port).to_string());
 
@@ -108,7 +109,13 @@ fn evaluate_request(
     let generated = generated.filter(|_| !view.proxy.own_ips().contains(&address));
     let generated = generated.as_ref().map(AddressOutbound::served);
     let Some(outbound) = configured.or(vip_outbound).or(generated) else {
-        return no_listener_outcome(view, redirected, hostname, (address, port));
+        return no_listener_outcome(
+            (view, query),
+            redirected,
+            hostname,
+            (address, port),
+            &mut explanation.notes,
+        );
     };
     explanation.listener = Some(outbound.listener_name());
     route_outcome((context, observed), outbound, query, explanation, report)
@@ -138,7 +145,7 @@ fn literal_address(host: &str) -> Option<IpAddr> {
 
 /// Returns the outcome for a hostname that the sidecar does not resolve.
 fn unresolved_outcome(
-    context: &OutboundContext,
+    (context, query): (&OutboundContext, &OutboundQuery),
     redirected: bool,
     explanation: &mut OutboundExplanation,
 ) -> OutboundOutcome {
@@ -152,10 +159,16 @@ fn unresolved_outcome(
         Some(unresolved) => unresolved.to_string(),
         None => format!("mesh {} has no such hostname", view.mesh.name),
     };
-    let is_blocked =
-        context.unresolved.is_some() || redirected && !is_passthrough_enabled(&view.mesh);
-    if is_blocked {
+    if context.unresolved.is_some() {
         return OutboundOutcome::Refused { reason };
+    }
+    if redirected
+        && let Some(denial) =
+            access::passthrough_denial(view, (query, None), &mut explanation.notes)
+    {
+        return OutboundOutcome::Refused {
+            reason: format!("{reason}; {denial}"),
+        };
     }
     OutboundOutcome::Passthrough {
         reason: format!("{reason}; the DNS query is forwarded to the upstream resolvers"),
@@ -177,10 +190,11 @@ fn outbound_port_notes(view: &SidecarView) -> impl Iterator<Item = String> {
 
 /// Returns the outcome for an address and port that match no listener of the sidecar.
 fn no_listener_outcome(
-    view: &SidecarView,
+    (view, query): (&SidecarView, &OutboundQuery),
     redirected: bool,
     hostname: Option<&VipOutbound>,
     (address, port): (IpAddr, u16),
+    notes: &mut Vec<String>,
 ) -> OutboundOutcome {
     let refused = |reason: String| OutboundOutcome::Refused { reason };
     if let Some(hostname) = hostname {
@@ -194,11 +208,11 @@ fn no_listener_outcome(
     if redirected && view.vip_cidrs.contains(address) {
         return refused("no mesh hostname uses this VIP and port".to_owned());
     }
-    if redirected && !address.is_loopback() && !is_passthrough_enabled(&view.mesh) {
-        let mesh = &view.mesh.name;
-        return refused(format!(
-            "Mesh {mesh} has networking.outbound.passthrough: false, and this address is outside the mesh"
-        ));
+    if redirected
+        && !address.is_loopback()
+        && let Some(denial) = access::passthrough_denial(view, (query, Some(address)), notes)
+    {
+        return refused(format!("{denial}, and this address is outside the mesh"));
     }
     OutboundOutcome::Passthrough {
         reason: "no sidecar listener matches this address and port".to_owned(),
@@ -288,7 +302,7 @@ fn route_outcome(
             (share, pod),
             trace,
             protocol.is_http(),
-            report,
+            (&mut explanation.notes, report),
         );
         let denial = (trace.gateway.as_ref())
             .and_then(|gateway| context.cross_mesh_denial(gateway, query.request.host()));
@@ -314,7 +328,7 @@ fn trace_endpoints(
     (share, pod): (&WeightedDestination, Option<(&str, u32)>),
     trace: BackendTrace,
     http: bool,
-    report: &mut Diagnostics,
+    (notes, report): (&mut Vec<String>, &mut Diagnostics),
 ) -> BackendTrace {
     let other_tags = share.destination.iter().filter(|(key, _)| *key != SERVICE);
     let tags = other_tags.map(|(key, value)| format!("{key}={value}"));
@@ -367,27 +381,20 @@ fn trace_endpoints(
             "mesh {mesh} has no ready gateway with this service and a crossMesh listener with these tags"
         )),
         (Some(empty_reason), None) => Some(empty_reason.to_string()),
-        // The caller checks the permission of a cross-mesh gateway, and external services have no
-        // sidecar to enforce one.
-        (None, Some(_)) => None,
-        (None, None) if info.kind == UpstreamKind::External => None,
-        // TrafficPermissions do not apply to a MeshExternalService.
-        (None, None)
-            if info.kind == UpstreamKind::Egress
-                && upstreams.backends.contains_key(share.service()) =>
-        {
-            let reason =
-                "denied because the Mesh sets routing.defaultForbidMeshExternalServiceAccess";
-            upstreams
-                .mesh
-                .forbids_external_services()
-                .then(|| reason.to_owned())
-        }
-        (None, None) => denial_reason(&context.view, &endpoints),
+        (None, _) => None,
     };
+    // The caller checks the permission of a cross-mesh gateway, and external services have no
+    // sidecar to enforce one.
+    let is_authorized =
+        reason.is_none() && share.mesh.is_none() && info.kind != UpstreamKind::External;
+    let verdict = is_authorized
+        .then(|| access::verdict(context, upstreams, &endpoints, http))
+        .flatten();
+    let denial = verdict.and_then(|verdict| verdict.map(|note| notes.push(note)).err());
     let failure = || observed.backend_failure(share.service(), endpoints.iter().copied());
     let problem = reason
         .map(problem)
+        .or(denial)
         .or_else(|| failure().map(BackendProblem::new));
     let zones = endpoints
         .iter()
@@ -428,29 +435,4 @@ fn pod_endpoint(
         }],
         ..Endpoints::default()
     }
-}
-
-/// Returns why the sidecars of all `endpoints` deny this proxy, or `None` if at least one allows
-/// it.
-fn denial_reason(view: &SidecarView, endpoints: &[&Endpoint]) -> Option<String> {
-    view.mesh.mtls()?;
-    let client_tags = view.proxy.tag_sets();
-    let denial = |tags: &CompactMap| {
-        let permission = policy::for_inbound(view.policies::<TrafficPermission>(), tags);
-        match permission {
-            None => {
-                Some("denied because no TrafficPermission applies to the destination".to_owned())
-            }
-            Some(permission) if policy::has_source(permission, &client_tags) => None,
-            Some(permission) => Some(format!(
-                "denied by {}, which applies to the destination and does not list this proxy as a source",
-                permission.key
-            )),
-        }
-    };
-    let denials: Option<Vec<_>> = endpoints
-        .iter()
-        .map(|endpoint| denial(&endpoint.tags))
-        .collect();
-    denials?.pop()
 }

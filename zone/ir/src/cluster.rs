@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use torii_resource::CompactMap;
 use torii_resource::kinds::mesh_external_service::ExternalTlsVersions;
+use torii_resource::kinds::mesh_tls::MeshTlsVersion;
 
 use crate::{
     Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretString, Source, Timeouts, is_default,
@@ -108,6 +109,23 @@ pub struct MeshTls {
     pub peer_ids: Vec<SanMatch>,
     /// At most 255 bytes.
     pub sni: String,
+    /// `None` selects Envoy's defaults.
+    #[serde(skip_serializing_if = "is_default")]
+    pub limits: Option<TlsLimits>,
+}
+
+/// The TLS versions and ciphers of mTLS between proxies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct TlsLimits {
+    /// The policy.
+    pub source: Source,
+    /// The lowest version.
+    pub min: MeshTlsVersion,
+    /// The highest version.
+    pub max: MeshTlsVersion,
+    /// The cipher suites of TLS 1.2. Empty selects Envoy's defaults.
+    #[serde(skip_serializing_if = "is_default")]
+    pub ciphers: Vec<String>,
 }
 
 /// Matches a subject alternative name in a certificate.

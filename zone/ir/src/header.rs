@@ -6,6 +6,9 @@ use crate::{format, is_default};
 
 /// The header that identifies a client proxy to the proxies of its destination.
 pub const TAGS: &str = "x-kuma-tags";
+/// The entry of [`TAGS`] by which sidecars exempt a builtin gateway from the `from` items of a
+/// MeshFaultInjection. Kuma's gateways do not send the header, so those items never match them.
+pub const GATEWAY_TAG: &str = "&torii.io/gateway=builtin&";
 
 /// Maximum length of a header name or value that Envoy accepts, in bytes (`HeaderValue` in Envoy's
 /// base.proto).

@@ -14,6 +14,7 @@
 //!
 //! Pure: no I/O, clock or randomness.
 
+mod access;
 mod balancing;
 mod cluster;
 mod diagnostics;
@@ -25,6 +26,7 @@ mod health;
 mod listener;
 pub mod name;
 mod outbound;
+mod passthrough;
 mod patch;
 mod permission;
 mod retry;
@@ -37,10 +39,11 @@ mod value;
 
 pub use torii_resource::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
 
+pub use access::{AccessRule, AccessRules, ClientCondition, SpiffeIdPattern};
 pub use balancing::{Affinity, HashInput, HashKey, Localities, RequestHash};
 pub use cluster::{
     Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, OriginateTls, Protocol, SanMatch,
-    ServerValidation, Upstream,
+    ServerValidation, TlsLimits, Upstream,
 };
 pub use diagnostics::{Diagnostic, DiagnosticLocation, Diagnostics};
 pub use endpoint::{Endpoint, Endpoints, NoEndpointsReason};
@@ -50,8 +53,11 @@ pub use health::{
     CircuitBreaker, Detection, Detector, Detectors, FailurePercentage, HealthCheck, Limits,
     OutlierDetection, Probe, ProbeRequest, SuccessRate,
 };
-pub use listener::{Chain, ClientTimeouts, DownstreamTls, Listener, TcpRoute, Traffic};
+pub use listener::{
+    Chain, ClientTimeouts, ConnectionRate, DownstreamTls, Listener, TcpRoute, Traffic,
+};
 pub use outbound::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
+pub use passthrough::{Passthrough, PassthroughRule, PassthroughTarget};
 pub use patch::{
     FilterOperation, Patch, PatchTarget, Patches, ResourceOperation, ResourceSelector,
 };

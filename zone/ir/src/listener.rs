@@ -33,6 +33,12 @@ pub struct Chain {
     pub server_name: String,
     /// The use of TLS between the client and the proxy.
     pub tls: DownstreamTls,
+    /// `None` if new connections are not limited.
+    #[serde(skip_serializing_if = "is_default")]
+    pub connection_rate: Option<ConnectionRate>,
+    /// The largest number of [faults](crate::VirtualHost::faults) of a virtual host, minus one.
+    #[serde(skip)]
+    pub extra_fault_filters: usize,
     /// Where the traffic goes.
     pub traffic: Traffic,
     /// `None` selects Torii's defaults. TCP traffic has its own idle timeout instead.
@@ -52,6 +58,17 @@ pub struct ClientTimeouts {
     pub stream_idle: Sourced<Duration>,
     /// Timeout for receiving a whole request.
     pub request: Sourced<Duration>,
+}
+
+/// A token bucket for new connections, which each proxy keeps for each filter chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ConnectionRate {
+    /// The policy.
+    pub source: Source,
+    /// Connections per interval, at least 1.
+    pub connections: u32,
+    /// At least 50 ms.
+    pub interval: Duration,
 }
 
 /// The use of TLS on a filter chain.

@@ -41,6 +41,9 @@ pub struct VirtualHost {
     /// `None` if any client that can connect may send requests.
     #[serde(skip_serializing_if = "is_default")]
     pub allowed_clients: Option<AllowedClients>,
+    /// Faults that apply in order to every request, even if no route matches it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub faults: Vec<crate::FaultInjection>,
     /// Edits of every response, which those of a route override.
     #[serde(skip_serializing_if = "is_default")]
     pub response: HeaderEdits,

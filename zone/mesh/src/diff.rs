@@ -38,6 +38,7 @@ impl SidecarView {
             ca,
             missing_secrets,
             vip_cidrs,
+            access,
             outbound,
             otlp_backends,
             zone: _,
@@ -46,6 +47,7 @@ impl SidecarView {
         } = self;
         let rest_unchanged = is_same(proxy, &before.proxy)
             && is_same(mesh, &before.mesh)
+            && is_same(access, &before.access)
             && is_same(vip_cidrs, &before.vip_cidrs)
             && *otlp_backends == before.otlp_backends
             && (ca, missing_secrets) == (&before.ca, &before.missing_secrets)

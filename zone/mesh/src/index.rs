@@ -421,6 +421,13 @@ impl Index {
         mesh.is_some_and(MeshIndex::has_mtls)
     }
 
+    /// Returns what decides whether the sidecars of a mesh accept a client.
+    pub fn backend_access(&self, mesh: &str) -> crate::BackendAccess {
+        let mesh = self.meshes.get(mesh);
+        mesh.map(|mesh| mesh.tables().access.clone())
+            .unwrap_or_default()
+    }
+
     /// Returns the resources that failed to decode, sorted by key.
     pub fn problems(&self) -> impl Iterator<Item = UnusedResource> {
         self.decode_errors

@@ -7,6 +7,7 @@
 //!
 //! Pure: no I/O, clock or randomness.
 
+mod access;
 mod catalog;
 mod diff;
 mod host_addresses;
@@ -16,6 +17,7 @@ mod protocol;
 pub mod select;
 mod view;
 
+pub use access::{BackendAccess, MeshAccess};
 pub use catalog::{CatalogPort, ServiceCatalog};
 pub use diff::ViewChanges;
 pub use host_addresses::HostAddresses;

@@ -15,6 +15,7 @@ use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{BackendRef, Destination, MatchedPolicies, TargetRefPolicy};
 use torii_vip::ActiveVipCidrs;
 
+use crate::access::{BackendAccess, MeshAccess};
 use crate::catalog::ServiceCatalog;
 use crate::host_addresses::HostAddresses;
 use crate::model::{
@@ -57,6 +58,8 @@ pub struct GatewayGroupView {
     pub otlp_backends: OtlpBackends,
     /// All TrafficPermissions of the mesh, if it has mTLS.
     pub(crate) permissions: PolicySet,
+    /// The other inputs that decide whether the backends accept the proxies.
+    pub access: BackendAccess,
     /// PEM certificates of the mesh's CA, or `None` if mTLS is disabled or the CA is missing.
     pub ca: Option<Arc<SecretData>>,
     /// CA certificates of all meshes with mTLS, with this mesh last. Set only if there is a
@@ -77,9 +80,10 @@ impl GatewayGroupView {
         self.permissions.of_kind()
     }
 
-    /// Returns whether [`Self::permissions`] is certain to be the same in both views.
+    /// Returns whether [`Self::permissions`] and [`Self::access`] are certain to be the same in
+    /// both views.
     pub fn has_same_permissions(&self, other: &Self) -> bool {
-        self.permissions.ptr_eq(&other.permissions)
+        self.permissions.ptr_eq(&other.permissions) && self.access.is_equivalent(&other.access)
     }
 }
 
@@ -193,6 +197,8 @@ pub struct SidecarView {
     pub missing_secrets: MissingSecretPolicy,
     /// The active VIP CIDRs.
     pub vip_cidrs: Arc<ActiveVipCidrs>,
+    /// The mesh-wide inputs of access control.
+    pub access: Arc<MeshAccess>,
     /// The dependencies of its outbounds, or `None` if it has none.
     pub outbound: Option<OutboundView>,
     /// The MeshOpenTelemetryBackends of the mesh.
@@ -303,7 +309,7 @@ pub struct OutboundView {
     /// The referenced cross-mesh gateways, by mesh. May include the proxy's own mesh.
     pub cross_mesh: BTreeMap<Arc<str>, CrossMeshGateways>,
     /// The targetRef policies that select the proxy and have `to` items or are invalid, and its
-    /// MeshTraces and MeshProxyPatches.
+    /// MeshTLS policies, MeshTraces and MeshProxyPatches.
     pub matched: MatchedPolicies,
     /// All policies of the mesh.
     pub(crate) policies: PolicySet,

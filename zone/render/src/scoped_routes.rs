@@ -52,12 +52,8 @@ fn scope_key(table: &str, host: &str) -> String {
 /// [`FALLBACK_FILTER`] is needed. Scoped routes are therefore only correct if routes enable or
 /// disable no other filters than these, which can run for every request.
 fn is_policy_filter(name: &str) -> bool {
-    [
-        permission::FILTER,
-        rate_limit::FILTER,
-        fault_injection::FILTER,
-    ]
-    .contains(&name)
+    [permission::FILTER, rate_limit::FILTER].contains(&name)
+        || name.starts_with(fault_injection::FILTER)
         || ecds::is_rate_limit_filter(name)
 }
 

@@ -17,6 +17,7 @@ mod kuma;
 pub mod last_known_good;
 pub mod outbound;
 pub mod policy;
+pub mod security;
 mod targetref;
 pub mod tls;
 pub mod traffic;

@@ -8,7 +8,7 @@ mod rule;
 mod target;
 
 use torii_ir::Diagnostics;
-use torii_mesh::{MeshSettings, Protocol, SidecarView, UpstreamView};
+use torii_mesh::{Protocol, SidecarView, UpstreamView};
 use torii_resource::tags::Tags;
 
 use crate::outbound::routes::OutboundRoutes;
@@ -114,13 +114,4 @@ impl<'a> OutboundResolver<'a> {
             });
         Protocol::common(protocols).unwrap_or(Protocol::Tcp)
     }
-}
-
-/// Returns whether applications may connect to destinations outside the mesh.
-pub fn is_passthrough_enabled(mesh: &MeshSettings) -> bool {
-    let networking = mesh.spec.networking.as_ref();
-    let outbound = networking.and_then(|networking| networking.outbound.as_ref());
-    outbound
-        .and_then(|outbound| outbound.passthrough)
-        .unwrap_or(true)
 }

@@ -1,15 +1,142 @@
-//! MeshFaultInjection.
+//! MeshFaultInjection: delays, aborts and bandwidth limits of HTTP requests (targetref §4.6).
 
-use crate::json_kind::JsonKind;
-use crate::kind::{Descriptor, SyncFlags};
-use crate::targetref::TargetRefKind;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
-/// The MeshFaultInjection kind.
-#[derive(Debug)]
+use super::mesh_rate_limit::DirectedItems;
+use super::mesh_traffic_permission::validate_matches;
+use crate::json_kind::{GoDuration, IntOrString, JsonKind};
+use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::targetref::{RuleItem, TargetItem, TargetKind, TargetRef, TargetRefKind, validate};
+use crate::violation::Violations;
+
+/// The `MeshFaultInjection` kind.
+#[derive(Clone, Copy, Debug)]
 pub struct MeshFaultInjection;
 
+/// Injects faults into HTTP requests, to test how applications handle them.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MeshFaultInjectionSpec {
+    /// The inbounds or gateway listeners. Defaults to the whole mesh.
+    pub target_ref: Option<TargetRef>,
+    /// The faults of inbounds, by the tags of the client. The last item that matches applies.
+    pub from: Vec<TargetItem<FaultConf>>,
+    /// The faults of builtin gateways, for destinations of kind Mesh.
+    pub to: Vec<TargetItem<FaultConf>>,
+    /// The faults of inbounds, by the SPIFFE ID of the client. Every entry that matches applies.
+    pub rules: Vec<RuleItem<FaultConf>>,
+}
+
+/// The faults for a group of requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FaultConf {
+    /// The faults, which apply in order. An empty list turns off those of a less specific policy.
+    pub http: Option<Vec<HttpFaultConf>>,
+}
+
+/// Faults that each affect their own share of the requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct HttpFaultConf {
+    /// Responds without forwarding the request.
+    pub abort: Option<AbortFault>,
+    /// Delays the request.
+    pub delay: Option<DelayFault>,
+    /// Slows down the response.
+    pub response_bandwidth: Option<BandwidthFault>,
+}
+
+/// A response from the proxy itself.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AbortFault {
+    /// The status, from 200 to 599.
+    pub http_status: i32,
+    /// The share of requests, from 0 to 100.
+    pub percentage: IntOrString,
+}
+
+/// A delay before the request is forwarded.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub struct DelayFault {
+    /// The length of the delay.
+    pub value: GoDuration,
+    /// The share of requests, from 0 to 100.
+    pub percentage: IntOrString,
+}
+
+/// A limit on the speed of the response.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+pub struct BandwidthFault {
+    /// An integer followed by kbps, Mbps or Gbps, such as `50Mbps`.
+    pub limit: String,
+    /// The share of requests, from 0 to 100.
+    pub percentage: IntOrString,
+}
+
+impl BandwidthFault {
+    /// Returns the limit in kbps, or `None` if it is malformed or zero.
+    pub fn kbps(&self) -> Option<u32> {
+        let mut units = [("kbps", 1), ("Mbps", 1_000), ("Gbps", 1_000_000)].into_iter();
+        let (number, factor) =
+            units.find_map(|(unit, factor)| Some((self.limit.strip_suffix(unit)?, factor)))?;
+        let number: u32 = number.strip_suffix(' ').unwrap_or(number).parse().ok()?;
+        (number > 0).then(|| number.saturating_mul(factor))
+    }
+}
+
+/// Kuma's paths have the index after the name of the fault, as in `http.abort[0]`.
+fn validate_conf(path: &str, conf: &FaultConf, violations: &mut Violations) {
+    for (index, faults) in conf.http.iter().flatten().enumerate() {
+        let mut add = |fault: &str, field: &str, reason: &str| {
+            violations.add(format!("{path}.http.{fault}[{index}].{field}"), reason);
+        };
+        let mut percentages = Vec::new();
+        if let Some(abort) = &faults.abort {
+            // Kuma accepts 100 to 199, which Envoy rejects.
+            if !(200..600).contains(&abort.http_status) {
+                add(
+                    "abort",
+                    "httpStatus",
+                    "must be in inclusive range [200, 599]",
+                );
+            }
+            percentages.push(("abort", &abort.percentage));
+        }
+        if let Some(delay) = &faults.delay {
+            if delay.value.nanos < 0 {
+                add("delay", "value", "must not be negative when defined");
+            }
+            percentages.push(("delay", &delay.percentage));
+        }
+        if let Some(bandwidth) = &faults.response_bandwidth {
+            if bandwidth.kbps().is_none() {
+                add(
+                    "responseBandwidth",
+                    "limit",
+                    "must be in kbps/Mbps/Gbps units",
+                );
+            }
+            percentages.push(("responseBandwidth", &bandwidth.percentage));
+        }
+        for (fault, percentage) in percentages {
+            match percentage.to_f64() {
+                Some(0.0..=100.0) => {}
+                Some(_) => add(
+                    fault,
+                    "percentage",
+                    "must be in inclusive range [0.0, 100.0]",
+                ),
+                None => add(fault, "percentage", "string must be a valid number"),
+            }
+        }
+    }
+}
+
 impl JsonKind for MeshFaultInjection {
-    type Spec = crate::targetref::validate::UntypedSpec;
+    type Spec = MeshFaultInjectionSpec;
 
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshFaultInjection",
@@ -17,8 +144,77 @@ impl JsonKind for MeshFaultInjection {
         &["mfi"],
         SyncFlags::BOTH,
     );
+
+    fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
+        let mut violations = Violations::new();
+        let items = DirectedItems {
+            target: &spec.target_ref.clone().unwrap_or_default(),
+            from: &spec.from,
+            to: &spec.to,
+            has_rules: !spec.rules.is_empty(),
+        };
+        items.validate_target(&[TargetKind::MeshGateway], &mut violations);
+        if items.has_rules && !spec.from.is_empty() {
+            violations.add("spec", "field 'from' must be empty when 'rules' is defined");
+        }
+        for (index, rule) in spec.rules.iter().enumerate() {
+            let path = format!("spec.rules[{index}]");
+            validate_matches(&format!("{path}.matches"), &rule.matches, &mut violations);
+            validate_conf(&format!("{path}.default"), &rule.default, &mut violations);
+        }
+        let client_kinds = [
+            TargetKind::Mesh,
+            TargetKind::MeshSubset,
+            TargetKind::MeshService,
+            TargetKind::MeshServiceSubset,
+        ];
+        items.validate_items(&client_kinds, validate_conf, &mut violations);
+        violations
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        let mut warnings = Violations::new();
+        if !spec.from.is_empty() {
+            let reason =
+                "'from' field is deprecated, use 'rules' with SPIFFE-based 'matches' instead";
+            warnings.add("spec.from", reason);
+        }
+        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
+        warnings
+    }
 }
 
 impl TargetRefKind for MeshFaultInjection {
-    type Conf = serde_json::Value;
+    type Conf = FaultConf;
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::kinds::test_util::kuma_fields;
+
+    #[test]
+    fn violations_have_kumas_field_paths() {
+        let cases: [(&str, &[&str]); 3] = [
+            (
+                "rules: [{default: {http: [{responseBandwidth: {limit: 50 Mbps, percentage: '0.5'}}]}}]",
+                &[],
+            ),
+            (
+                "rules: [{default: {http: [{}, {abort: {httpStatus: 600, percentage: 101}, responseBandwidth: {limit: 5mbps, percentage: 1}}]}}]",
+                &[
+                    "spec.rules[0].default.http.abort[1].httpStatus",
+                    "spec.rules[0].default.http.responseBandwidth[1].limit",
+                    "spec.rules[0].default.http.abort[1].percentage",
+                ],
+            ),
+            (
+                "targetRef: {kind: Dataplane}, to: [{targetRef: {kind: Mesh}}]",
+                &["spec.to"],
+            ),
+        ];
+        for (spec, fields) in cases {
+            let yaml = format!("type: MeshFaultInjection\nname: p\nspec: {{{spec}}}");
+            assert_eq!(kuma_fields(&yaml), fields, "{spec}");
+        }
+    }
 }

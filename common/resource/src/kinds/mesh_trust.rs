@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::json_kind::JsonKind;
 use crate::kind::{Descriptor, SyncFlags};
+use crate::violation::Violations;
 
 /// The MeshTrust kind.
 #[derive(Debug)]
@@ -17,6 +18,13 @@ impl JsonKind for MeshTrust {
 
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTrust", "meshtrusts", &["mtrust"], SyncFlags::BOTH);
+
+    fn warnings(_: &Self::Spec) -> Violations {
+        let mut warnings = Violations::new();
+        let reason = "is stored for Kuma zones, but not implemented in Torii zones, whose proxies trust only the CA in the Mesh's mtls";
+        warnings.add("spec", reason);
+        warnings
+    }
 }
 
 /// The spec of a MeshTrust.

@@ -30,6 +30,8 @@ pub struct OutboundContext {
     pub unresolved: Option<UnresolvedReason>,
     /// The address of the hostname if it is that of a Kubernetes Service or pod.
     pub kubernetes_address: Option<IpAddr>,
+    /// What decides whether the sidecars of the mesh accept the proxy.
+    pub(super) access: torii_mesh::BackendAccess,
     /// The MeshGateways of the meshes that the sidecar's outbounds refer to.
     gateways: Vec<Arc<Gateway>>,
     /// The policies of those meshes.
@@ -56,6 +58,7 @@ impl OutboundContext {
         let gateways = meshes.clone().flat_map(|mesh| index.mesh_gateways(mesh));
         let policies = meshes.flat_map(|mesh| index.policies(mesh));
         Ok(Self {
+            access: index.backend_access(&id.mesh),
             gateways: gateways.cloned().collect(),
             gateway_policies: policies.cloned().collect(),
             unresolved: index.unresolved_reason(&id, &hostname(query)),

@@ -317,3 +317,50 @@ fn mesh_http_route_selects_backend_or_redirects() {
     };
     assert_eq!(explain("/x/../old/a?far=1").outcome, redirected);
 }
+
+#[test]
+fn mesh_traffic_permission_names_deciding_item() {
+    let explain = |client: &str, action: &str| {
+        let permission = format!(
+            "{{type: MeshTrafficPermission, name: p, spec: {{targetRef: {{kind: Dataplane, name: backend}},
+  from: [{{targetRef: {{kind: MeshService, name: {client}}}, default: {{action: {action}}}}}]}}}}"
+        );
+        explain_url(&index(&[&permission]), "plain", "http://127.0.0.1:33033/")
+    };
+    let allowed = explain("plain", "Allow");
+    assert_eq!(backends_of(&allowed)[0].problem, None);
+    assert_eq!(
+        allowed.notes,
+        ["allowed by spec.from[0] of MeshTrafficPermission default/p"]
+    );
+    for (client, action, reason) in [
+        (
+            "plain",
+            "Deny",
+            "denied by spec.from[0] of MeshTrafficPermission default/p",
+        ),
+        ("web", "Allow", "denied because no MeshTrafficPermission"),
+    ] {
+        let denied = explain(client, action);
+        let problem = backends_of(&denied)[0].problem.as_ref().unwrap();
+        assert_eq!(problem.status, Some(403));
+        assert!(problem.reason.starts_with(reason), "{problem:?}");
+    }
+}
+
+#[test]
+fn mesh_passthrough_refuses_unlisted_destinations() {
+    let index = index(&["{type: MeshPassthrough, name: p, spec: {default: {appendMatch: [
+  {type: Domain, value: '*.example.com', protocol: tls}, {type: CIDR, value: 192.0.2.0/24, port: 81}]}}}"]);
+    for (url, is_allowed) in [
+        ("https://api.example.com/", true),
+        ("http://api.example.com/", false),
+        ("https://example.org/", false),
+        ("http://192.0.2.1:81/", true),
+        ("http://192.0.3.1:81/", false),
+    ] {
+        let outcome = explain_url(&index, "web", url).outcome;
+        let is_refused = matches!(outcome, OutboundOutcome::Refused { .. });
+        assert_eq!(is_refused, !is_allowed, "{url}: {outcome:?}");
+    }
+}

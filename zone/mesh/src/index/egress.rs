@@ -87,6 +87,7 @@ impl MeshIndex {
                 ca: context.cas.get(mesh).cloned(),
                 missing_secrets: context.missing_secrets,
                 vip_cidrs: context.vip_cidrs.clone(),
+                access: tables.access.mesh.clone(),
                 outbound: Some(OutboundView {
                     upstreams,
                     hostnames: OrdMap::new(),

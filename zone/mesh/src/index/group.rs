@@ -472,6 +472,7 @@ impl GatewayGroup {
                     })
             }),
             otlp_backends: tables.otlp_backends.clone(),
+            access: tables.access.clone(),
             permissions: match mesh.mtls() {
                 Some(_) => tables.policies.only::<TrafficPermission>(),
                 None => PolicySet::default(),

@@ -3,6 +3,7 @@
 //! The modules `change` and `policies` apply resource changes, and `members` maintains group
 //! membership.
 
+mod access;
 mod backends;
 mod change;
 mod dependents;
@@ -133,6 +134,7 @@ impl MeshIndex {
             ca: context.cas.get(&*mesh.name).cloned(),
             missing_secrets: context.missing_secrets,
             vip_cidrs: context.vip_cidrs.clone(),
+            access: self.tables.access.mesh.clone(),
             mesh,
             zone: context.zone.clone(),
             matched: self.target_refs.of_sidecar(name),
@@ -302,6 +304,7 @@ impl MeshIndex {
         add_keys::<kinds::ExternalService>(mesh, tables.externals.names(), keys);
         add_keys::<kinds::Secret>(mesh, tables.secrets.keys(), keys);
         keys.extend(tables.mesh_services.keys().cloned());
+        keys.extend(tables.access.mesh.unimplemented.keys().cloned());
         keys.extend(tables.target_refs.keys().cloned());
         keys.extend(tables.otlp_backends.keys().cloned());
         keys.extend(tables.policies.iter().map(|policy| policy.key().clone()));

@@ -7,6 +7,7 @@ use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{PolicyTable, TargetRefPolicy};
 use torii_vip::ActiveVipCidrs;
 
+use crate::access::BackendAccess;
 use crate::catalog::ServiceCatalog;
 use crate::host_addresses::HostAddresses;
 use crate::index::addresses::KubernetesServices;
@@ -41,6 +42,7 @@ pub(super) struct Tables {
     pub(super) mesh_services: MeshServices,
     pub(super) catalog: ServiceCatalog,
     pub(super) policies: PolicySet,
+    pub(super) access: BackendAccess,
     pub(super) target_refs: PolicyTable,
     pub(super) secrets: BTreeMap<Arc<str>, Arc<SecretData>>,
     pub(super) otlp_backends: OtlpBackends,
@@ -62,6 +64,7 @@ impl Tables {
             externals: ExternalServices::default(),
             mesh_services: MeshServices::default(),
             policies: PolicySet::default(),
+            access: BackendAccess::default(),
             secrets: BTreeMap::new(),
             otlp_backends: OtlpBackends::default(),
         }
@@ -205,6 +208,7 @@ impl Tables {
             && self.externals.is_empty()
             && self.mesh_services.is_empty()
             && self.policies.is_empty()
+            && self.access.mesh.unimplemented.is_empty()
             && self.target_refs.is_empty()
             && self.secrets.is_empty()
             && self.otlp_backends.keys().next().is_none()

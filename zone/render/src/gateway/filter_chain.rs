@@ -76,7 +76,7 @@ pub(super) fn http(
     downstream: DownstreamKind,
     context: ChainContext<'_>,
 ) -> Filter {
-    let mut manager = connection_manager(routes, &chain.server_name, downstream, context);
+    let mut manager = connection_manager(routes, chain, downstream, context);
     if let Some(timeouts) = &chain.timeouts {
         let options = manager.common_http_protocol_options.get_or_insert_default();
         options.idle_timeout = Some(wire::duration(timeouts.idle.value));
@@ -130,7 +130,7 @@ pub(crate) fn cluster_specifier(weights: &[(&str, u32)]) -> ClusterSpecifier {
 
 fn connection_manager(
     routes: &str,
-    hostname: &str,
+    chain: &ir::Chain,
     downstream: DownstreamKind,
     context: ChainContext<'_>,
 ) -> HttpConnectionManager {
@@ -144,14 +144,17 @@ fn connection_manager(
             config_source: Some(wire::ads()),
             route_config_name: routes.to_owned(),
         })),
-        http_filters: http_filters(downstream),
+        http_filters: http_filters(downstream, chain.extra_fault_filters),
         normalize_path: enabled(),
         merge_slashes: true,
         path_with_escaped_slashes_action: PathWithEscapedSlashesAction::UnescapeAndRedirect as i32,
         use_remote_address: enabled(),
         request_headers_timeout: wire::millis(HEADERS_TIMEOUT_MILLIS),
         strip_trailing_host_dot: true,
-        http_protocol_options: Some(http::http1_options(default_host(hostname, context.address))),
+        http_protocol_options: Some(http::http1_options(default_host(
+            &chain.server_name,
+            context.address,
+        ))),
         stream_idle_timeout: wire::millis(5_000),
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
@@ -196,7 +199,8 @@ fn default_host(hostname: &str, address: &str) -> String {
 ///
 /// The list does not depend on which policies exist, because adding or removing a filter would
 /// drain all connections on the port. A disabled filter costs nothing until a route configures it.
-fn http_filters(downstream: DownstreamKind) -> Vec<HttpFilter> {
+/// The exception is a MeshFaultInjection with several entries, each of which needs a filter.
+fn http_filters(downstream: DownstreamKind, extra_faults: usize) -> Vec<HttpFilter> {
     let filter = |name: &str, config: Any| HttpFilter {
         name: name.to_owned(),
         config_type: Some(ConfigType::TypedConfig(config)),
@@ -222,7 +226,9 @@ fn http_filters(downstream: DownstreamKind) -> Vec<HttpFilter> {
         rate_limit::filter(),
         filter("gzip-compress", wire::any(&compressor)),
         fault_injection::filter(),
-        filter("envoy.filters.http.router", wire::any(&Router::default())),
     ];
-    permission.into_iter().chain(others).collect()
+    let router = filter("envoy.filters.http.router", wire::any(&Router::default()));
+    let filters = permission.into_iter().chain(others);
+    let filters = filters.chain(fault_injection::extra_filters(extra_faults));
+    filters.chain([router]).collect()
 }

@@ -70,10 +70,14 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
         TlsRequirementType::None
     };
     let allowed_clients = host.allowed_clients.iter();
+    let faults = host.faults.iter().enumerate().map(|(index, faults)| {
+        let config = wire::any(&fault_injection::config(faults));
+        (fault_injection::filter_name(index), config)
+    });
     let mut message = VirtualHost {
-        // At most one key, which encodes deterministically.
         typed_per_filter_config: allowed_clients
             .map(|allowed| (permission::FILTER.to_owned(), permission::config(allowed)))
+            .chain(faults)
             .collect(),
         name: host.domain.clone(),
         domains: vec![host.domain.clone()],
@@ -95,6 +99,15 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
         retry::retry_safe_methods(&mut message);
     }
     message.encode_to_vec()
+}
+
+/// Appends a route for the requests that match no other, if the host has faults. Envoy reads the
+/// configuration of a filter only from a route.
+pub(super) fn write_host_tail(host: &ir::VirtualHost, virtual_host: &mut Vec<u8>) {
+    if !host.faults.is_empty() && host.fallback.is_none() {
+        let route = catch_all_route("no-match", 404, None);
+        wire::append(virtual_host, ROUTES, &route.encode_to_vec());
+    }
 }
 
 fn retries_safe_methods(action: &Action) -> bool {
@@ -196,6 +209,10 @@ fn fallback_route(fallback: Fallback) -> Route {
         Fallback::NotFound => ("no-routes", 404, Some(NO_ROUTES_BODY)),
         Fallback::Misdirected => ("misdirected", 421, None),
     };
+    catch_all_route(name, status, body)
+}
+
+fn catch_all_route(name: &str, status: u32, body: Option<&str>) -> Route {
     Route {
         name: name.to_owned(),
         r#match: Some(RouteMatch {

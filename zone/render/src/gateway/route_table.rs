@@ -139,6 +139,7 @@ impl EncodedTable {
         }
         self.release(&old_routes[next..]);
         offsets.push(message.len());
+        route::write_host_tail(host, &mut message);
         (Bytes::from(message), offsets)
     }
 

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use torii_ir::Diagnostics;
 use torii_mesh::{EgressMesh, OutboundView, Protocol, ZoneProxy};
-use torii_proto::envoy::config::listener::v3::FilterChain;
-use torii_resource::policy;
+use torii_proto::envoy::config::listener::v3::{Filter, FilterChain};
 use torii_resource::tags::{SERVICE, Tags};
+use torii_translate::security::permission::{Authorization, Authorizer};
+use torii_translate::security::select_for_external;
 use torii_translate::traffic::InboundTraffic;
 use torii_translate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use torii_translate::upstream::cluster::{ClusterSpec, translate};
@@ -16,7 +17,8 @@ use torii_translate::upstream::policies::PolicySource;
 
 use crate::mesh::inbound::listener::filter;
 use crate::mesh::inbound::model::{ServedInbound, Workload};
-use crate::mesh::inbound::{rbac, rules};
+use crate::mesh::inbound::rules::InboundPolicies;
+use crate::mesh::inbound::{rbac, rules, security};
 use crate::mesh::ingress::listener::{name, sni_match};
 use crate::resource::XdsResource;
 use crate::tls::context;
@@ -72,26 +74,31 @@ pub(crate) fn build_egress_route(
         tags,
         probe: None,
     };
-    let mut rules = rules::rules(&mesh.sidecar, None, &inbound, report);
+    let view = &mesh.sidecar;
+    let mut rules = rules::rules(view, None, &inbound, report);
     rules.traffic = InboundTraffic::for_egress(client, destination);
+    // As in Kuma, these policies do not select a MeshExternalService.
+    if !client.upstreams.backends.contains_key(service.as_str()) {
+        let selected = select_for_external(&view.matched, tags);
+        security::add_limits_and_faults(view, &selected, &inbound, &mut rules, report);
+    }
     // Every matching ExternalService must allow the client, because the load balancer may pick any
     // of them.
-    let mut filters: Vec<_> = matched
-        .iter()
-        .map(|external| policy::for_inbound(mesh.sidecar.policies(), &external.tags))
-        .map(|permission| rbac::filter(&mesh.sidecar.mesh.name, cluster, permission))
-        .collect();
-    filters.dedup();
-    if client.upstreams.backends.contains_key(service.as_str()) {
-        // TrafficPermissions do not apply to a MeshExternalService.
-        let mesh = &mesh.sidecar.mesh;
-        let deny = mesh
-            .forbids_external_services()
-            .then(|| rbac::filter(&mesh.name, cluster, None));
-        filters = Vec::from_iter(deny);
+    let authorizer = Authorizer::new(&view.mesh, &view.access, view.policies());
+    let mut problems = Vec::new();
+    let authorizations = matched.iter().map(|external| {
+        authorizer.external(
+            &client.upstreams,
+            &Tags::from(&external.tags),
+            &view.matched,
+            &mut problems,
+        )
+    });
+    let filters = authorized_filters(&view.mesh.name, authorizations, &inbound, rules);
+    for problem in problems {
+        problem.report(&inbound.listener, report);
     }
-    filters.push(filter(&inbound, &rules));
-    let tls = context::downstream_mesh(&mesh.sidecar.mesh.name);
+    let tls = context::downstream_mesh(&view.mesh.name, None);
     let chain = FilterChain {
         filter_chain_match: sni_match(&[server_name.to_owned()]),
         filters,
@@ -104,4 +111,30 @@ pub(crate) fn build_egress_route(
         cluster: crate::cluster::render_for_proxy(cluster, &translated, system_ca, report)?,
         secrets: tls.secrets,
     })
+}
+
+/// Builds the network filters of a chain whose clients must pass all `authorizations`. Only the
+/// first one can answer with 403; the others close the connection.
+fn authorized_filters<'a>(
+    mesh: &str,
+    authorizations: impl Iterator<Item = Authorization<'a>>,
+    inbound: &ServedInbound<'_>,
+    mut rules: InboundPolicies,
+) -> Vec<Filter> {
+    let mut filters = Vec::new();
+    for authorization in authorizations {
+        if let Authorization::Rules(access) = &authorization
+            && inbound.workload.protocol.is_http()
+        {
+            let config = rbac::route_config(mesh, access, false);
+            if *rules.access.get_or_insert_with(|| config.clone()) == config {
+                continue;
+            }
+        }
+        filters.extend(rbac::filter(mesh, &inbound.cluster, &authorization));
+    }
+    filters.dedup();
+    filters.extend(rules.connection_rate.clone());
+    filters.push(filter(inbound, &rules));
+    filters
 }

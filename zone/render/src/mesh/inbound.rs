@@ -12,5 +12,6 @@ pub(crate) mod probe;
 pub(crate) mod rbac;
 pub(crate) mod redirection;
 pub(crate) mod rules;
+pub(crate) mod security;
 pub(crate) mod source;
 pub(crate) mod traffic;

@@ -5,6 +5,7 @@
 //! messages. Clusters are rendered elsewhere. `dns_table` publishes the mesh hostnames to the DNS
 //! proxy, and `passthrough` handles redirected connections that match no other listener.
 
+mod allowed_destinations;
 pub(crate) mod dns_table;
 pub(crate) mod http;
 pub(crate) mod listener;

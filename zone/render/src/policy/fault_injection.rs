@@ -16,6 +16,15 @@ use crate::{fractional_percent, wire};
 /// Name of the HTTP filter, and the key of its per-route configuration.
 pub(crate) const FILTER: &str = "envoy.filters.http.fault";
 
+/// Returns the name of the filter for the faults at `index`. A filter has only one configuration, so
+/// each entry of a list needs its own.
+pub(crate) fn filter_name(index: usize) -> String {
+    match index {
+        0 => FILTER.to_owned(),
+        _ => format!("{FILTER}.{}", index + 1),
+    }
+}
+
 /// Builds the HTTP filter, which goes before the router. It is disabled on routes without faults.
 pub(crate) fn filter() -> HttpFilter {
     HttpFilter {
@@ -24,6 +33,15 @@ pub(crate) fn filter() -> HttpFilter {
         disabled: true,
         ..HttpFilter::default()
     }
+}
+
+/// Builds the filters for the second and later faults of a virtual host.
+pub(crate) fn extra_filters(count: usize) -> impl Iterator<Item = HttpFilter> {
+    (1..=count).map(|index| HttpFilter {
+        name: filter_name(index),
+        disabled: false,
+        ..filter()
+    })
 }
 
 /// Builds the configuration of the filter, for a route or for a sidecar's inbound.

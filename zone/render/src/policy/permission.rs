@@ -49,6 +49,11 @@ pub(crate) fn config(allowed: &ir::AllowedClients) -> Any {
         }),
         ..Rbac::default()
     };
+    per_route(&rbac)
+}
+
+/// Wraps the configuration of the filter for use in a route configuration.
+pub(crate) fn per_route(rbac: &Rbac) -> Any {
     let mut value = Vec::new();
     wire::append(&mut value, RBAC_FIELD, &rbac.encode_to_vec());
     Any {

@@ -25,6 +25,7 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_resource::kinds::mesh_external_service::{ExternalTlsVersion, ExternalTlsVersions};
+use torii_resource::kinds::mesh_tls::MeshTlsVersion;
 
 use crate::tls::secret;
 use crate::wire;
@@ -76,24 +77,33 @@ pub fn downstream(certificates: &[SecretName], http: bool) -> TlsSocket {
 /// Builds the socket of a cross-mesh gateway listener, which accepts an identity from any mesh
 /// (gateway-xds §2.6).
 pub fn cross_mesh(mesh: &str) -> TlsSocket {
-    mesh_server_socket(mesh, SecretName::ca_of_all_meshes(), Vec::new())
+    mesh_server_socket(mesh, SecretName::ca_of_all_meshes(), Vec::new(), None)
 }
 
 /// Builds the socket of a sidecar inbound, which accepts any identity of its mesh
 /// (mesh-traffic §1.7).
-pub fn downstream_mesh(mesh: &str) -> TlsSocket {
+pub fn downstream_mesh(mesh: &str, limits: Option<&ir::TlsLimits>) -> TlsSocket {
     let prefix = MatchPattern::Prefix(format!("spiffe://{mesh}/"));
     mesh_server_socket(
         mesh,
         SecretName::ca(mesh),
         vec![san_matcher(SanType::Uri, prefix)],
+        limits,
     )
 }
 
-fn mesh_server_socket(mesh: &str, ca: SecretName, peers: Vec<SubjectAltNameMatcher>) -> TlsSocket {
+fn mesh_server_socket(
+    mesh: &str,
+    ca: SecretName,
+    peers: Vec<SubjectAltNameMatcher>,
+    limits: Option<&ir::TlsLimits>,
+) -> TlsSocket {
     let identity = SecretName::identity(mesh);
     let context = DownstreamTlsContext {
-        common_tls_context: Some(mesh_context(&identity, &ca, peers)),
+        common_tls_context: Some(CommonTlsContext {
+            tls_params: limits.map(mesh_parameters),
+            ..mesh_context(&identity, &ca, peers)
+        }),
         require_client_certificate: Some(BoolValue { value: true }),
         ..DownstreamTlsContext::default()
     };
@@ -109,6 +119,7 @@ pub fn upstream_mesh(tls: &ir::MeshTls) -> TlsSocket {
         SecretName::ca(&tls.peer_mesh),
     );
     let mut common = mesh_context(&identity, &ca, peers.collect());
+    common.tls_params = tls.limits.as_ref().map(mesh_parameters);
     common.alpn_protocols = vec![MESH_ALPN.to_owned()];
     let context = UpstreamTlsContext {
         common_tls_context: Some(common),
@@ -116,6 +127,22 @@ pub fn upstream_mesh(tls: &ir::MeshTls) -> TlsSocket {
         ..UpstreamTlsContext::default()
     };
     socket(&context, [identity, ca])
+}
+
+fn mesh_parameters(limits: &ir::TlsLimits) -> TlsParameters {
+    let version = |version| match version {
+        MeshTlsVersion::Auto => TlsProtocol::TlsAuto,
+        MeshTlsVersion::Tls10 => TlsProtocol::TlSv10,
+        MeshTlsVersion::Tls11 => TlsProtocol::TlSv11,
+        MeshTlsVersion::Tls12 => TlsProtocol::TlSv12,
+        MeshTlsVersion::Tls13 => TlsProtocol::TlSv13,
+    };
+    TlsParameters {
+        tls_minimum_protocol_version: version(limits.min) as i32,
+        tls_maximum_protocol_version: version(limits.max) as i32,
+        cipher_suites: limits.ciphers.clone(),
+        ..TlsParameters::default()
+    }
 }
 
 /// Builds the socket of a tunnel acceptor, which accepts only the peer with this public key.

@@ -10,6 +10,7 @@ use crate::support::{changes, parse_resources, problem_lines, resources_as_json}
 mod envoy;
 mod http;
 mod redirection;
+mod security;
 
 const STRICT: &str = "type: Mesh
 name: default

@@ -202,9 +202,10 @@ fn envoy_accepts_every_tls_context() {
         context::downstream(std::slice::from_ref(&name), true),
         context::downstream(&[name], false),
         context::cross_mesh("m"),
-        context::downstream_mesh("m"),
+        context::downstream_mesh("m", None),
     ];
     let mesh = |service: &str| ir::MeshTls {
+        limits: None,
         source: ResourceRef::of::<kinds::Mesh>("", "m").field("mtls"),
         own_mesh: "m".into(),
         peer_mesh: "m".into(),

@@ -9,6 +9,7 @@ mod external_tls;
 mod network;
 mod on_demand;
 mod retries;
+mod security;
 mod services;
 mod sidecar_routes;
 

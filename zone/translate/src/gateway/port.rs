@@ -19,6 +19,7 @@ use crate::gateway::virtual_host::Context;
 use crate::gateway::{Translator, ViewChanges};
 use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
 use crate::kuma::{certificate, virtual_hosts};
+use crate::security::{fault, rate_limit};
 use crate::targetref;
 use crate::tls::covers_hostname;
 use crate::traffic;
@@ -57,7 +58,17 @@ impl Translator {
                 self.remove_group(&group.routes);
                 return None;
             };
+            let matched = group
+                .listeners
+                .iter()
+                .map(|(_, listener)| &listener.policies.matched);
+            let faults = (matched.clone().filter(|_| port.is_http()))
+                .filter_map(|matched| fault::listener(matched, &group.routes, report));
+            let most_faults = faults.map(|faults| faults.len()).max().unwrap_or_default();
             Some(ir::Chain {
+                connection_rate: (matched.clone())
+                    .find_map(|matched| rate_limit::listener(matched, &port.name, report)),
+                extra_fault_filters: most_faults.saturating_sub(1),
                 source: listener::source(gateway, group.listeners.first()?.1),
                 server_name: group.hostname.clone(),
                 tls,
@@ -107,7 +118,7 @@ impl Translator {
                 changed_clusters: &changes.changed_clusters,
             };
             let table = self.route_tables.entry(name.clone());
-            let table = table.or_insert_with(|| CachedRouteTable::new(&view.tags));
+            let table = table.or_insert_with(CachedRouteTable::new);
             table.update(context, &hosts, &mut self.clusters);
             return Some(Traffic::Http { route_table: name });
         }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use torii_ir::{self as ir, Diagnostics};
-use torii_resource::tags::Tags;
+use torii_mesh::GatewayGroupView;
 
 use crate::gateway::clusters::ClusterCache;
 use crate::gateway::virtual_host::{CachedVirtualHost, Context};
@@ -20,17 +20,11 @@ pub(super) struct CachedRouteTable {
 }
 
 impl CachedRouteTable {
-    /// Creates a table without hosts, for proxies with these tags.
-    pub(super) fn new(tags: &Tags) -> Self {
-        // Sidecars parse `&key=value&` for each tag, sorted by key (gateway-xds §3.1).
-        let mut tags_header = String::new();
-        for (key, value) in tags {
-            // Writing to a string cannot fail.
-            let _ = write!(tags_header, "&{key}={value}&");
-        }
+    /// Creates a table without hosts.
+    pub(super) fn new() -> Self {
         Self {
             table: Arc::new(ir::RouteTable {
-                tags_header: tags_header.into(),
+                tags_header: Arc::default(),
                 hosts: Vec::new(),
             }),
             hosts: BTreeMap::new(),
@@ -49,7 +43,8 @@ impl CachedRouteTable {
         hosts: &[Host<'_>],
         clusters: &mut ClusterCache,
     ) {
-        let mut changed = false;
+        let tags_header = tags_header(context.view);
+        let mut changed = *self.table.tags_header != tags_header;
         let removed = self.hosts.extract_if(.., |hostname, cached| {
             let host = hosts.binary_search_by(|host| hostname.cmp(&host.hostname));
             !host.is_ok_and(|i| cached.is_reusable(&hosts[i], context))
@@ -70,7 +65,7 @@ impl CachedRouteTable {
         }
         if changed {
             self.table = Arc::new(ir::RouteTable {
-                tags_header: self.table.tags_header.clone(),
+                tags_header: tags_header.into(),
                 hosts: self
                     .hosts
                     .values()
@@ -103,4 +98,17 @@ impl CachedRouteTable {
             }
         }
     }
+}
+
+/// Sidecars parse `&key=value&` for each tag, sorted by key (gateway-xds §3.1).
+fn tags_header(view: &GatewayGroupView) -> String {
+    let mut header = String::new();
+    for (key, value) in view.tags.iter() {
+        // Writing to a string cannot fail.
+        let _ = write!(header, "&{key}={value}&");
+    }
+    if view.access.mesh.has_client_faults {
+        header.push_str(ir::header::GATEWAY_TAG);
+    }
+    header
 }

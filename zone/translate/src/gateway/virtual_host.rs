@@ -96,6 +96,13 @@ impl CachedVirtualHost {
             domain: host.hostname.clone(),
             require_tls,
             allowed_clients: permission::allowed_clients(context.view, host.listener),
+            // The filter chain reports invalid faults.
+            faults: crate::security::fault::listener(
+                &host.listener.policies.matched,
+                context.table,
+                &mut Diagnostics::default(),
+            )
+            .unwrap_or_default(),
             response: ir::HeaderEdits {
                 values: hsts.into_iter().filter(|_| require_tls).collect(),
                 remove: Vec::new(),

@@ -7,9 +7,11 @@ use torii_ir::name::UNRESOLVED_CLUSTER;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, Source, Target};
 use torii_mesh::{GatewayGroupView, MissingSecretPolicy, UpstreamView};
 use torii_proto::torii::status::v1::{Category, Severity};
-use torii_resource::tags::{SERVICE, Tags};
-use torii_resource::{Kind as _, ResourceKey, kinds, policy};
+use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
+use torii_resource::tags::Tags;
+use torii_resource::{Kind as _, kinds};
 
+use crate::security::permission::{AccessDecision, Authorizer, is_external_at_egress};
 use crate::upstream::backend::{UpstreamKind, destination_info};
 use crate::upstream::name;
 
@@ -70,6 +72,9 @@ impl BackendPosition {
             Self::Tcp(..) | Self::RuleTcp(..) => {
                 ("connections sent to it are closed", Severity::Error)
             }
+            Self::Http(..) | Self::RuleHttp(..) if cause.is_forbidden() => {
+                ("requests sent to it fail with 403", Severity::Error)
+            }
             Self::Http(..) | Self::RuleHttp(..) => {
                 ("requests sent to it fail with 503", Severity::Error)
             }
@@ -80,21 +85,28 @@ impl BackendPosition {
         };
         let (category, cause) = match cause {
             UnusableBackend::NoEndpoints(reason) => (Category::Endpoints, reason.to_string()),
-            UnusableBackend::Denied(None) => {
-                let cause = "denied because no TrafficPermission applies to it: create one with the gateway as a source";
-                (Category::Configuration, cause.to_owned())
-            }
-            UnusableBackend::Denied(Some(permission)) => {
-                let reason = format!(
-                    "denies a gateway that routes to service '{service}': add the gateway as a source, or remove the route"
-                );
-                let policy = DiagnosticLocation {
-                    resource: permission,
-                    ..location
-                };
-                report.note_as(severity, policy, "sources", reason);
-                let cause = format!("denied by {permission}: add the gateway to its sources");
-                (Category::Configuration, cause)
+            UnusableBackend::Denied(decision) => {
+                if let Some(source) = &decision.source {
+                    let fix = match decision.by_rules {
+                        true => "allow the gateway",
+                        false => "add the gateway as a source",
+                    };
+                    let reason = format!(
+                        "denies a gateway that routes to service '{service}': {fix}, or remove the route"
+                    );
+                    let policy = DiagnosticLocation {
+                        resource: &source.resource.key(),
+                        ..location
+                    };
+                    // Denying a gateway may be the purpose of a MeshTrafficPermission.
+                    let severity = if decision.by_rules {
+                        Severity::Warning
+                    } else {
+                        severity
+                    };
+                    report.note_as(severity, policy, &*source.field, reason);
+                }
+                (Category::Configuration, denial_cause(decision))
             }
         };
         let reason = format!("service '{service}': {cause}; {outcome}");
@@ -106,41 +118,53 @@ impl BackendPosition {
     }
 }
 
+fn denial_cause(decision: &AccessDecision) -> String {
+    match (&decision.source, decision.by_rules) {
+        (None, false) => "denied because no TrafficPermission applies to it: create one with the gateway as a source".to_owned(),
+        (None, true) => "denied because no MeshTrafficPermission allows the gateway: allow it in one that selects the service".to_owned(),
+        (Some(Source { resource, .. }), false) => format!("denied by {resource}: add the gateway to its sources"),
+        (Some(Source { resource, field }), true) => format!("denied by {field} of {resource}"),
+    }
+}
+
 /// Why traffic to a backend fails.
 #[derive(Clone, Debug)]
 pub(crate) enum UnusableBackend {
     NoEndpoints(NoEndpointsReason),
-    /// The sidecar or egress of an endpoint denies the gateway, because of this TrafficPermission or because
-    /// none applies.
-    Denied(Option<ResourceKey>),
+    /// The sidecar or egress of an endpoint denies the gateway.
+    Denied(AccessDecision),
 }
 
 impl UnusableBackend {
+    /// Returns whether the backend's proxy answers requests with 403.
+    fn is_forbidden(&self) -> bool {
+        matches!(self, Self::Denied(decision) if decision.by_rules)
+    }
+
     /// Returns why a gateway cannot use these endpoints, or `None` if it can.
     pub(crate) fn find(view: &GatewayGroupView, endpoints: &ir::Endpoints) -> Option<Self> {
         if let Some(reason) = endpoints.no_endpoints {
             return Some(Self::NoEndpoints(reason));
         }
-        view.upstreams.mesh.mtls()?;
-        // Offline, the input may simply lack the mesh's permissions.
-        if view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder {
-            view.permissions().next()?;
+        let (upstreams, access) = (&view.upstreams, &view.access);
+        if !access.is_used() {
+            upstreams.mesh.mtls()?;
+            // Offline, the input may simply lack the mesh's permissions.
+            if upstreams.missing_secrets == MissingSecretPolicy::Placeholder {
+                view.permissions().next()?;
+            }
         }
-        // Sidecars enforce permissions, and so does the egress for ExternalServices. Another zone may
-        // have permissions that this one does not know.
+        // Another zone may have permissions that this one does not know.
         let mut local = endpoints.endpoints.iter().filter(|endpoint| {
-            let kind = endpoint.source.resource.kind;
-            let is_external = |service| view.upstreams.externals.contains_key(service);
-            kind == kinds::Dataplane::DESCRIPTOR.name
-                || kind == kinds::ZoneEgress::DESCRIPTOR.name
-                    && endpoint.tags.get(SERVICE).is_some_and(is_external)
+            endpoint.source.resource.kind == kinds::Dataplane::DESCRIPTOR.name
+                || is_external_at_egress(upstreams, endpoint)
         });
-        local.find_map(
-            |endpoint| match policy::for_inbound(view.permissions(), &endpoint.tags) {
-                Some(permission) if policy::has_source(permission, &[&view.tags]) => None,
-                permission => Some(Self::Denied(permission.map(|policy| policy.key.clone()))),
-            },
-        )
+        let authorizer = Authorizer::new(&upstreams.mesh, &access.mesh, view.permissions());
+        local.find_map(|endpoint| {
+            let authorization = authorizer.endpoint(access, upstreams, endpoint)?;
+            let decision = authorization.decide(&upstreams.own_mesh, &[&view.tags]);
+            (decision.action == PermissionAction::Deny).then_some(Self::Denied(decision))
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 //! Connection policies are selected from a listener's candidates by backend. Logging, tracing and
 //! proxy templates apply to the gateway as a whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Sourced};
@@ -18,7 +18,7 @@ use torii_resource::targetref::{Destination, TargetRefPolicy};
 
 use crate::policy::timeout::Timeouts;
 use crate::policy::{fault_injection, rate_limit, retry};
-use crate::traffic;
+use crate::{security, traffic};
 
 /// A route backend in the form used for policy matching.
 #[derive(Clone, Copy, Debug)]
@@ -67,16 +67,21 @@ pub(crate) fn route(
                 zone_failover,
             )
         }),
+        // As in Kuma, a RateLimit overrides MeshRateLimits, and a MeshFaultInjection overrides
+        // FaultInjections.
         rate_limit: rate_limit_policy(policies, backends)
-            .and_then(|policy| valid(rate_limit::translate(policy), &policy.key, table, report)),
-        fault: fault_injection_policy(policies, backends).and_then(|policy| {
-            valid(
-                fault_injection::translate(policy),
-                &policy.key,
-                table,
-                report,
-            )
-        }),
+            .and_then(|policy| valid(rate_limit::translate(policy), &policy.key, table, report))
+            .or_else(|| security::rate_limit::route(&policies.matched, routes, table, report)),
+        fault: fault_injection_policy(policies, backends)
+            .filter(|_| security::fault::listener(&policies.matched, table, report).is_none())
+            .and_then(|policy| {
+                valid(
+                    fault_injection::translate(policy),
+                    &policy.key,
+                    table,
+                    report,
+                )
+            }),
     };
     let services = backends.iter().map(|backend| backend.service);
     traffic::apply_to_gateway_route(
@@ -130,7 +135,8 @@ fn valid<T>(
     })
 }
 
-/// Returns every valid RateLimit that selects a listener of the gateway, oldest first.
+/// Returns every valid RateLimit that selects a listener of the gateway, oldest first, followed by
+/// the MeshRateLimits. Each name occurs once.
 pub(crate) fn rate_limits(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
     let listeners = view.listeners.iter();
     let candidates = listeners.flat_map(|listener| listener.policies.of_kind::<RateLimit>());
@@ -139,8 +145,14 @@ pub(crate) fn rate_limits(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
         .map(|policy| ((policy.created, &policy.key.name), policy))
         .collect();
     let policies = by_age.into_values();
+    let listeners = view.listeners.iter();
+    let merged =
+        listeners.flat_map(|listener| security::rate_limit::candidates(&listener.policies.matched));
+    let mut names = BTreeSet::new();
     policies
         .filter_map(|policy| rate_limit::translate(policy).ok()?)
+        .chain(merged)
+        .filter(|limit| names.insert(limit.source.resource.name.clone()))
         .collect()
 }
 

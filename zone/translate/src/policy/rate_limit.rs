@@ -1,15 +1,13 @@
 //! Translates a RateLimit policy into a route's token bucket (policies §4.6, gateway-xds §6.5).
 
 use torii_ir::{self as ir, Duration};
-use torii_resource::kinds::RateLimit;
+use torii_resource::kinds::{MeshRateLimit, RateLimit};
 use torii_resource::policy::Policy;
 
 use crate::policy::{header_edit, positive_duration, source};
 
 /// Shortest fill interval that Envoy accepts (gateway-xds §11.2).
-const MIN_INTERVAL: Duration = Duration::from_millis(50);
-/// Maximum number of headers that Envoy adds to a rate-limited response.
-const MAX_HEADERS: usize = 10;
+pub(crate) const MIN_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Translates a policy. Returns `None` if it has no HTTP limit.
 ///
@@ -45,16 +43,7 @@ pub fn translate(policy: &Policy<RateLimit>) -> Result<Option<ir::RateLimit>, St
         source: source(policy, "conf.http"),
         requests: http.requests,
         interval,
-        status: status.filter(|status| is_known_status(*status)),
-        headers: headers.take(MAX_HEADERS).collect(),
+        status: status.filter(|status| MeshRateLimit::is_known_status(*status)),
+        headers: headers.take(MeshRateLimit::MAX_HEADERS).collect(),
     }))
-}
-
-/// Returns whether a status is in Envoy's `StatusCode` enum.
-fn is_known_status(status: u16) -> bool {
-    matches!(
-        status,
-        100 | 200..=208 | 226 | 300..=305 | 307 | 308 | 400..=417 | 421..=424 | 426 | 428 | 429
-            | 431 | 500..=508 | 510 | 511
-    )
 }

@@ -174,6 +174,9 @@ fn mesh_upstream(
             own_mesh: view.own_mesh.clone(),
             peer_mesh: mesh.clone(),
             peer_ids,
+            // MeshTLS does not apply to zone egresses.
+            limits: crate::security::tls::limits(spec.policy_source.matched())
+                .filter(|_| !through_egress),
         });
     }
     let egress_host = through_egress.then(|| egress_host(view, spec.destination));

@@ -87,6 +87,10 @@ impl MeshIndex {
                 }
                 return Some(result);
             }
+            kind if super::access::is_identity_kind(kind) => {
+                self.put_identity(key, resource, affected);
+                Ok(())
+            }
             kind if is_kind::<kinds::Mesh>(kind) => {
                 let (new, result) = split_result(resource.map(MeshSettings::decode));
                 self.put_settings(new.map(Arc::new), affected);
@@ -143,6 +147,7 @@ impl MeshIndex {
         let id = self.id(&name);
         let previous = before.as_ref().and_then(|before| before.sidecar.as_ref());
         if previous != sidecar.as_ref() {
+            self.put_backend(&name, sidecar.as_ref(), affected);
             self.target_refs.changed_sidecars.insert(name.clone());
             if sidecar
                 .as_ref()

@@ -61,7 +61,7 @@ impl MeshIndex {
                 .filter(|policy| {
                     !policy.to.is_empty()
                         || policy.invalid.is_some()
-                        || matches!(policy.kind, "MeshTrace" | "MeshProxyPatch")
+                        || matches!(policy.kind, "MeshTLS" | "MeshTrace" | "MeshProxyPatch")
                 }),
             policies: self.tables.policies.clone(),
         })

@@ -66,6 +66,9 @@ impl MeshIndex {
     pub(super) fn refresh_target_refs(&mut self, affected: &mut AffectedProxies) {
         let mut changed = std::mem::take(&mut self.target_refs.changed);
         let catalog_changed = std::mem::take(&mut self.target_refs.catalog_changed);
+        if changed.iter().any(|policy| !policy.is_route()) {
+            self.refresh_access(affected);
+        }
         if catalog_changed || !changed.is_empty() {
             self.match_groups(catalog_changed, affected);
         }

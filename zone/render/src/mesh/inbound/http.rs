@@ -22,9 +22,9 @@ use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
 use crate::mesh::inbound::model::ServedInbound;
 use crate::mesh::inbound::rules::InboundPolicies;
-use crate::mesh::inbound::source;
 use crate::mesh::inbound::traffic::{IDLE_TIMEOUT, apply_to_routes};
-use crate::policy::{access_log, fault_injection, rate_limit, tracing};
+use crate::mesh::inbound::{rbac, source};
+use crate::policy::{access_log, fault_injection, permission, rate_limit, tracing};
 use crate::{stats, unsent, wire};
 
 /// Applies unless a MeshTimeout sets the timeout of the routes (policies §7.2).
@@ -75,9 +75,13 @@ pub(crate) fn manager(
 /// Returns the HTTP filters. The list stays the same when a policy is added or removed, because
 /// changing it would drain the listener's connections. The exception is a second or later
 /// FaultInjection, which needs its own filter because a virtual host can hold only one fault
-/// configuration.
+/// configuration, and the first MeshTrafficPermission, which replaces a network filter.
 fn filters(protocol: Protocol, rules: &InboundPolicies) -> Vec<HttpFilter> {
     let mut filters = Vec::new();
+    // First, so that denied requests do not count against a rate limit.
+    if rules.access.is_some() {
+        filters.push(filter(permission::FILTER, rbac::http_filter_config()));
+    }
     if protocol == Protocol::Grpc {
         let stats = GrpcStats {
             emit_filter_state: true,
@@ -88,7 +92,7 @@ fn filters(protocol: Protocol, rules: &InboundPolicies) -> Vec<HttpFilter> {
     filters.push(fault_injection::filter());
     let extra_faults = rules.faults.iter().skip(1).enumerate();
     filters.extend(extra_faults.map(|(n, faults)| {
-        let name = format!("{}.{}", fault_injection::FILTER, n + 2);
+        let name = fault_injection::filter_name(n + 1);
         filter(&name, wire::any(faults))
     }));
     filters.push(rate_limit::filter());
@@ -113,13 +117,13 @@ fn routes(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> RouteConfigur
     let limited = rules.limits.iter().map(|limit| {
         let mut route = route(inbound);
         if let Some(matched) = &mut route.r#match {
-            matched.headers = vec![limit.sources.clone()];
+            matched.headers = limit.sources.iter().cloned().collect();
         }
-        // A single key encodes deterministically. With more keys, the map must be encoded by
-        // `wire`.
-        route
-            .typed_per_filter_config
-            .insert(rate_limit::FILTER.to_owned(), limit.bucket.clone());
+        let bucket = limit
+            .bucket
+            .clone()
+            .map(|bucket| (rate_limit::FILTER.to_owned(), bucket));
+        route.typed_per_filter_config.extend(bucket);
         route
     });
     let mut host = VirtualHost {
@@ -128,13 +132,15 @@ fn routes(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> RouteConfigur
         routes: apply_to_routes(&rules.traffic, limited.chain([route(inbound)]).collect()),
         ..VirtualHost::default()
     };
-    // A single key, as above.
     let faults = rules.faults.first().map(wire::any);
     let faults = faults.map(|faults| (fault_injection::FILTER.to_owned(), faults));
     host.typed_per_filter_config.extend(faults);
     RouteConfiguration {
         name: format!("inbound:{}", inbound.service),
         virtual_hosts: vec![host],
+        typed_per_filter_config: (rules.access.iter())
+            .map(|access| (permission::FILTER.to_owned(), access.clone()))
+            .collect(),
         request_headers_to_remove: vec![source::HEADER.to_owned()],
         response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         validate_clusters: Some(BoolValue { value: false }),

@@ -14,13 +14,12 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_resource::kinds::TrafficPermission;
-use torii_resource::policy::Policy;
 
+use crate::mesh::inbound::http;
 use crate::mesh::inbound::model::{MtlsMode, ServedInbound};
 use crate::mesh::inbound::rules::InboundPolicies;
+use crate::mesh::inbound::security::InboundSecurity;
 use crate::mesh::inbound::traffic::IDLE_TIMEOUT;
-use crate::mesh::inbound::{http, rbac};
 use crate::policy::access_log;
 use crate::resource::XdsResource;
 use crate::stats;
@@ -36,37 +35,27 @@ const METADATA_FIELD: u32 = 6;
 /// Field number of `Metadata.filter_metadata`.
 const FILTER_METADATA_FIELD: u32 = 1;
 
-/// The mTLS mode and authorization of a listener.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct InboundSecurity<'a> {
-    pub(crate) mesh: &'a str,
-    pub(crate) mtls_mode: MtlsMode,
-    /// The TrafficPermission that applies to the inbound.
-    pub(crate) permission: Option<&'a Policy<TrafficPermission>>,
-}
-
 /// Builds the Envoy listener for an inbound.
 pub(crate) fn build(
     inbound: &ServedInbound<'_>,
-    access: InboundSecurity<'_>,
+    access: &InboundSecurity<'_>,
     rules: &InboundPolicies,
 ) -> XdsResource {
     let (chains, secrets) = build_filter_chains(inbound, access, rules);
-    let inspectors = match access.mtls_mode {
-        MtlsMode::Permissive => vec![tls_inspector()],
-        MtlsMode::Strict if access_log::reads_server_name(&rules.logs) => vec![tls_inspector()],
-        MtlsMode::Off | MtlsMode::Strict => Vec::new(),
-    };
+    let is_permissive = access.mtls_mode == MtlsMode::Permissive;
+    let logs_sni =
+        access.mtls_mode == MtlsMode::Strict && access_log::reads_server_name(&rules.logs);
+    let inspector = (is_permissive || access.needs_sni || logs_sni).then(tls_inspector);
     // Proxies send a ClientHello immediately. A client that sends nothing is not a proxy and may be
     // waiting for a server-first protocol such as MySQL or SMTP.
-    let may_be_server_first = !inspectors.is_empty() && !inbound.workload.protocol.is_http();
+    let may_be_server_first = is_permissive && !inbound.workload.protocol.is_http();
     let listener = Listener {
         name: inbound.listener.clone(),
         address: Some(wire::address(inbound.address, inbound.port)),
         traffic_direction: TrafficDirection::Inbound as i32,
         enable_reuse_port: Some(BoolValue { value: false }),
         bind_to_port: inbound.transparent.then_some(BoolValue { value: false }),
-        listener_filters: inspectors,
+        listener_filters: inspector.into_iter().collect(),
         listener_filters_timeout: may_be_server_first
             .then(|| wire::millis(TLS_INSPECTOR_TIMEOUT_MILLIS))
             .flatten(),
@@ -94,23 +83,29 @@ pub(crate) fn build(
 
 fn build_filter_chains(
     inbound: &ServedInbound<'_>,
-    access: InboundSecurity<'_>,
+    access: &InboundSecurity<'_>,
     rules: &InboundPolicies,
 ) -> (Vec<FilterChain>, Vec<Arc<str>>) {
-    let filter = filter(inbound, rules);
+    let filters: Vec<_> = (rules.connection_rate.iter().cloned())
+        .chain([filter(inbound, rules)])
+        .collect();
+    let authorized = access.rbac.iter().chain(&filters).cloned().collect();
     let plain_chain = |chain_match| FilterChain {
         filter_chain_match: chain_match,
-        filters: vec![filter.clone()],
+        filters: filters.clone(),
         ..FilterChain::default()
     };
     if access.mtls_mode == MtlsMode::Off {
-        return (vec![plain_chain(None)], Vec::new());
+        let chain = FilterChain {
+            filters: authorized,
+            ..FilterChain::default()
+        };
+        return (vec![chain], Vec::new());
     }
-    let tls = context::downstream_mesh(access.mesh);
-    let rbac_filter = rbac::filter(access.mesh, &inbound.listener, access.permission);
+    let tls = context::downstream_mesh(access.mesh, access.tls_limits.as_ref());
     let mtls_chain = |chain_match| FilterChain {
         filter_chain_match: chain_match,
-        filters: vec![rbac_filter, filter.clone()],
+        filters: authorized,
         transport_socket: Some(tls.socket),
         transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS),
         ..FilterChain::default()

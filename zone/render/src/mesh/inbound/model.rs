@@ -12,8 +12,11 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound as Spec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::ServiceProbe;
 use torii_resource::ResourceKey;
+use torii_resource::kinds::mesh_tls::MeshTlsMode;
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
+use torii_resource::targetref::MatchedPolicies;
 use torii_translate::outbound::inbound_has_listener;
+use torii_translate::security::tls;
 
 /// The mTLS mode of inbound connections (mesh-traffic §1.9).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +30,16 @@ pub(crate) enum MtlsMode {
 }
 
 impl MtlsMode {
-    pub(crate) fn for_mesh(mesh: &Mesh) -> Self {
+    /// Returns the mode of an inbound that the `matched` policies select.
+    pub(crate) fn new(mesh: &Mesh, matched: &MatchedPolicies) -> Self {
+        match (Self::for_mesh(mesh), tls::mode(matched)) {
+            (mode @ Self::Off, _) | (mode, None) => mode,
+            (_, Some(MeshTlsMode::Strict)) => Self::Strict,
+            (_, Some(MeshTlsMode::Permissive)) => Self::Permissive,
+        }
+    }
+
+    fn for_mesh(mesh: &Mesh) -> Self {
         let enabled = mesh.mtls.as_ref().and_then(|mtls| {
             mtls.backends
                 .iter()

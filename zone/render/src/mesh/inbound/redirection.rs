@@ -35,11 +35,14 @@ impl ClosedPorts {
     }
 }
 
-/// Returns whether all clients need a mesh certificate. A delegated gateway exists to accept
-/// clients that have none.
+/// Returns whether the proxy or one of its inbounds requires a mesh certificate. A delegated gateway
+/// exists to accept clients that have none.
 fn requires_mtls(view: &SidecarView) -> bool {
     let networking = view.proxy.spec.networking.as_ref();
-    MtlsMode::for_mesh(&view.mesh.spec) == MtlsMode::Strict
+    let is_strict = |matched: &_| MtlsMode::new(&view.mesh.spec, matched) == MtlsMode::Strict;
+    let mut inbounds = networking.iter().flat_map(|networking| &networking.inbound);
+    (is_strict(&view.matched)
+        || inbounds.any(|inbound| is_strict(&view.matched_for_inbound(inbound.port))))
         && networking.is_none_or(|networking| networking.gateway.is_none())
 }
 

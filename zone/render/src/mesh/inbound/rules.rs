@@ -4,6 +4,7 @@
 use torii_ir::Tracing;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::SidecarView;
+use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::config::route::v3::HeaderMatcher;
 use torii_proto::envoy::extensions::filters::http::fault::v3::HttpFault;
 use torii_proto::envoy::google::protobuf::Any;
@@ -26,6 +27,10 @@ pub(crate) struct InboundPolicies {
     pub(crate) faults: Vec<HttpFault>,
     /// Rate limits, one route each. The first entry that matches a request applies.
     pub(crate) limits: Vec<SourceRateLimit>,
+    /// The configuration of the RBAC filter for the routes, if requests are authorized.
+    pub(crate) access: Option<Any>,
+    /// The network filter that limits new connections.
+    pub(crate) connection_rate: Option<Filter>,
     /// Tracing settings, if tracing is enabled.
     pub(crate) tracing: Option<Tracing>,
     /// Access logs, which also apply to TCP inbounds.
@@ -37,9 +42,10 @@ pub(crate) struct InboundPolicies {
 /// A rate limit for requests from a set of sources.
 #[derive(Debug)]
 pub(crate) struct SourceRateLimit {
-    pub(crate) sources: HeaderMatcher,
-    /// Per-route configuration of the rate limit filter.
-    pub(crate) bucket: Any,
+    /// `None` matches every request.
+    pub(crate) sources: Option<HeaderMatcher>,
+    /// Per-route configuration of the rate limit filter. `None` exempts the sources.
+    pub(crate) bucket: Option<Any>,
 }
 
 /// Collects the policies of an inbound. A policy that Envoy would reject is reported and omitted.
@@ -73,8 +79,8 @@ pub(crate) fn rules(
         };
         match translate::rate_limit::translate(policy) {
             Ok(Some(limit)) => rules.limits.push(SourceRateLimit {
-                sources,
-                bucket: wire::any(&rate_limit::config(&limit)),
+                sources: Some(sources),
+                bucket: Some(wire::any(&rate_limit::config(&limit))),
             }),
             Ok(None) => {}
             Err(reason) => report_invalid(policy, inbound, &reason, report),

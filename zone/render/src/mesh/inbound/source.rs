@@ -1,5 +1,7 @@
 //! Matches the `x-kuma-tags` header, which identifies the source of a request (policies §6.4).
 
+use torii_ir::header::GATEWAY_TAG;
+use torii_ir::{ClientCondition, SpiffeIdPattern};
 use torii_proto::envoy::config::route::v3::HeaderMatcher;
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -22,18 +24,49 @@ pub(crate) fn matcher(sources: &[Selector]) -> Option<HeaderMatcher> {
         [only] => only.clone(),
         several => format!("({})", several.join("|")),
     };
+    Some(regex_matcher(HEADER, regex))
+}
+
+/// Builds the matchers for requests from `client` that come from none of `except`. Tags match only
+/// the requests of sidecars.
+pub(crate) fn client(client: &ClientCondition, except: &[ClientCondition]) -> Vec<HeaderMatcher> {
+    let tagged = |client: &ClientCondition| regex_matcher(HEADER, pattern(&client.tags));
+    let own = (!client.tags.is_empty()).then(|| tagged(client));
+    let others = except.iter().map(|other| HeaderMatcher {
+        invert_match: true,
+        ..tagged(other)
+    });
+    let mut matchers: Vec<_> = own.into_iter().chain(others).collect();
+    if !matchers.is_empty() {
+        matchers.push(lacks(GATEWAY_TAG.to_owned()));
+    }
+    matchers.extend(client.spiffe_id.as_ref().map(identity));
+    matchers
+}
+
+/// Builds a matcher for requests from a client with this SPIFFE ID. Envoy replaces the header with
+/// the URIs of the verified certificate before any filter runs, and removes it without mTLS.
+pub(crate) fn identity(id: &SpiffeIdPattern) -> HeaderMatcher {
+    let regex = match id {
+        SpiffeIdPattern::Exact(id) => format!(".*;URI={}(;.*)?", escape_regex(id)),
+        SpiffeIdPattern::Prefix(prefix) => format!(".*;URI={}.*", escape_regex(prefix)),
+    };
+    regex_matcher("x-forwarded-client-cert", regex)
+}
+
+fn regex_matcher(header: &str, regex: String) -> HeaderMatcher {
     let pattern = MatchPattern::SafeRegex(RegexMatcher {
         regex,
         ..RegexMatcher::default()
     });
-    Some(HeaderMatcher {
-        name: HEADER.to_owned(),
+    HeaderMatcher {
+        name: header.to_owned(),
         header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
             match_pattern: Some(pattern),
             ..StringMatcher::default()
         })),
         ..HeaderMatcher::default()
-    })
+    }
 }
 
 /// Builds a matcher for requests whose header does not contain `entry`.

@@ -6,27 +6,32 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use torii_ir::{Diagnostics, PassthroughRule, PassthroughTarget};
 use torii_mesh::SidecarView;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, LbPolicy,
 };
-use torii_proto::envoy::config::core::v3::{CidrRange, TrafficDirection};
+use torii_proto::envoy::config::core::v3::{CidrRange, Http2ProtocolOptions, TrafficDirection};
 use torii_proto::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChain, FilterChainMatch, Listener};
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
+use torii_proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
+use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
+use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{ExplicitHttpConfig, UpstreamProtocolOptions};
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::TransparentProxying;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
-use torii_translate::outbound::is_passthrough_enabled;
+use torii_translate::security::passthrough;
 use torii_vip::ActiveVipCidrs;
 
 use crate::cluster::tcp_keepalive;
 use crate::dp_features::DataplaneFeatures;
 use crate::mesh::inbound::cluster::passthrough_bind_config;
 use crate::mesh::inbound::redirection::ClosedPorts;
+use crate::mesh::outbound::allowed_destinations::{self, PassthroughClusters, uses_http2};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::stats;
 use crate::wire;
@@ -34,6 +39,7 @@ use crate::wire;
 /// A cluster without endpoints. Connections to it close immediately instead of timing out on an
 /// address that does not exist.
 const BLACKHOLE_CLUSTER: &str = "outbound:nowhere";
+const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT_MILLIS: u32 = 5_000;
 /// The same idle timeout as for other TCP connections without a policy.
 const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
@@ -58,15 +64,21 @@ pub(crate) fn add_listeners(
     redirection: &TransparentProxying,
     features: &DataplaneFeatures,
     snapshot: &mut XdsSnapshot,
+    report: &mut Diagnostics,
 ) {
     let v4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
     let v6 = is_dual_stack(redirection, features).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
-    let enabled = is_passthrough_enabled(&view.mesh);
+    let allowed = passthrough::translate(view, report).allowed;
     let closed = ClosedPorts::new(view, features);
     for bind_ip in [Some(v4), v6].into_iter().flatten() {
         let port = redirection.redirect_port_outbound;
         if port != 0 {
-            add_outbound((bind_ip, port), enabled, &view.vip_cidrs, snapshot);
+            add_outbound(
+                (bind_ip, port),
+                allowed.as_deref(),
+                &view.vip_cidrs,
+                snapshot,
+            );
         }
         let port = match redirection.redirect_port_inbound_v6 {
             port if port != 0 && bind_ip.is_ipv6() => port,
@@ -82,19 +94,49 @@ fn family(bind_ip: IpAddr) -> &'static str {
     if bind_ip.is_ipv6() { "ipv6" } else { "ipv4" }
 }
 
+/// `allowed` is `None` if every destination is.
 fn add_outbound(
     (bind_ip, port): (IpAddr, u32),
-    enabled: bool,
+    allowed: Option<&[PassthroughRule]>,
     ranges: &ActiveVipCidrs,
     snapshot: &mut XdsSnapshot,
 ) {
     snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
     let name = format!("outbound:passthrough:{}", family(bind_ip));
-    let default_cluster = if enabled {
-        snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, None));
-        name.as_str()
-    } else {
-        BLACKHOLE_CLUSTER
+    let rules = allowed.into_iter().flatten().filter(|rule| {
+        let is_other_family = matches!(rule.target, PassthroughTarget::Network(network)
+            if network.addr().is_ipv4() != bind_ip.is_ipv4());
+        !is_other_family && rule.port != Some(port)
+    });
+    let rules: Vec<_> = rules.collect();
+    let http2 = format!("{name}:http2");
+    let mut clusters = vec![Arc::from(BLACKHOLE_CLUSTER)];
+    if allowed.is_none() || !rules.is_empty() {
+        snapshot.insert(
+            TypeUrl::Cluster,
+            XdsResource::new(name.as_str(), &original_dst_cluster(&name, None)),
+        );
+        clusters.push(Arc::from(name.as_str()));
+    }
+    if rules.iter().any(|rule| uses_http2(rule)) {
+        let cluster = Cluster {
+            typed_extension_protocol_options: [(
+                HTTP_OPTIONS.to_owned(),
+                wire::any(&http2_options()),
+            )]
+            .into(),
+            ..original_dst_cluster(&http2, None)
+        };
+        snapshot.insert(TypeUrl::Cluster, XdsResource::new(http2.as_str(), &cluster));
+        clusters.push(Arc::from(http2.as_str()));
+    }
+    let forwarding = match allowed {
+        None => vec![tcp_proxy_chain(&name)],
+        Some(_) if rules.is_empty() => vec![tcp_proxy_chain(BLACKHOLE_CLUSTER)],
+        Some(_) => {
+            let (plain, http2) = (name.as_str(), http2.as_str());
+            allowed_destinations::chains(&rules, PassthroughClusters { plain, http2 })
+        }
     };
     // A connection to a VIP gets here if the hostname was just removed or does not have this port.
     let vip_cidrs = ranges.networks();
@@ -107,16 +149,14 @@ fn add_outbound(
         }),
         ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
     });
-    let chains = vip_chain
-        .into_iter()
-        .chain([tcp_proxy_chain(default_cluster), closed_port_chain(port)]);
-    let listener = build_listener(
-        &name,
-        (bind_ip, port),
-        TrafficDirection::Outbound,
-        chains.collect(),
-    );
-    let clusters = [BLACKHOLE_CLUSTER, default_cluster].map(Arc::from);
+    let chains = vip_chain.into_iter().chain(forwarding);
+    let chains = chains.chain([closed_port_chain(port)]).collect();
+    let listener_filters = allowed_destinations::listener_filters(&rules);
+    let listener = Listener {
+        continue_on_listener_filters_timeout: !listener_filters.is_empty(),
+        listener_filters,
+        ..build_listener(&name, (bind_ip, port), TrafficDirection::Outbound, chains)
+    };
     let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, resource);
 }
@@ -128,7 +168,8 @@ fn add_inbound(bind_ip: IpAddr, port: u32, closed: &ClosedPorts, snapshot: &mut 
     let chains = match closed {
         ClosedPorts::All => vec![tcp_proxy_chain(BLACKHOLE_CLUSTER)],
         ClosedPorts::Only(ports) => {
-            snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, Some(bind_ip)));
+            let cluster = original_dst_cluster(&name, Some(bind_ip));
+            snapshot.insert(TypeUrl::Cluster, XdsResource::new(name.as_str(), &cluster));
             clusters.push(Arc::from(name.as_str()));
             let others = ports.iter().copied().filter(|other| *other != port);
             let closed = others.chain([port]).map(closed_port_chain);
@@ -152,7 +193,7 @@ fn closed_port_chain(port: u32) -> FilterChain {
     }
 }
 
-fn cidr_range(network: IpNet) -> CidrRange {
+pub(super) fn cidr_range(network: IpNet) -> CidrRange {
     CidrRange {
         address_prefix: network.network().to_string(),
         prefix_len: wire::uint32(network.prefix_len().into()),
@@ -177,7 +218,7 @@ fn build_listener(
     }
 }
 
-fn tcp_proxy_chain(cluster: &str) -> FilterChain {
+pub(super) fn tcp_proxy_chain(cluster: &str) -> FilterChain {
     let proxy = TcpProxy {
         stat_prefix: stats::name(cluster),
         cluster_specifier: Some(ClusterSpecifier::Cluster(cluster.to_owned())),
@@ -195,8 +236,8 @@ fn tcp_proxy_chain(cluster: &str) -> FilterChain {
 
 /// Builds an original destination cluster. For inbound traffic, it connects from a source address
 /// that is not redirected again.
-fn original_dst_cluster(name: &str, inbound: Option<IpAddr>) -> XdsResource {
-    let cluster = Cluster {
+fn original_dst_cluster(name: &str, inbound: Option<IpAddr>) -> Cluster {
+    Cluster {
         name: name.to_owned(),
         alt_stat_name: stats::name(name),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(
@@ -208,8 +249,19 @@ fn original_dst_cluster(name: &str, inbound: Option<IpAddr>) -> XdsResource {
         upstream_connection_options: inbound.is_none().then(tcp_keepalive),
         upstream_bind_config: inbound.map(passthrough_bind_config),
         ..Cluster::default()
-    };
-    XdsResource::new(name, &cluster)
+    }
+}
+
+fn http2_options() -> HttpProtocolOptions {
+    let protocol_config = Some(ProtocolConfig::Http2ProtocolOptions(
+        Http2ProtocolOptions::default(),
+    ));
+    let config =
+        UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig { protocol_config });
+    HttpProtocolOptions {
+        upstream_protocol_options: Some(config),
+        ..HttpProtocolOptions::default()
+    }
 }
 
 fn blackhole_cluster() -> XdsResource {

@@ -13,18 +13,16 @@ use torii_ir::Diagnostic;
 use torii_ir::SecretName;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{MissingSecretPolicy, SecretData, SidecarView};
+use torii_resource::ResourceKey;
 use torii_resource::kinds;
-use torii_resource::{ResourceKey, policy};
 use torii_translate::last_known_good;
 use torii_translate::outbound::AddressOutbound;
 use torii_translate::policy::tracing::Tracer;
 use torii_translate::tls::CaBundle;
 
 use crate::dp_features::{DataplaneFeatures, DnsMode};
-use crate::mesh::inbound::listener::InboundSecurity;
-use crate::mesh::inbound::model::MtlsMode;
 use crate::mesh::inbound::redirection::check_host;
-use crate::mesh::inbound::{cluster, listener, model, rules, traffic};
+use crate::mesh::inbound::{cluster, listener, model, rules, security, traffic};
 use crate::mesh::outbound::dns_table::{self, Records};
 use crate::mesh::outbound::passthrough;
 use crate::mesh::proxy::outbound;
@@ -83,8 +81,9 @@ impl OwnResources {
         add_inbounds(view, (tracer, &telemetry), &key, &mut snapshot, &mut report);
         check_host(view, features, &key, &mut report);
         if let Some(redirection) = view.proxy.transparent_proxying() {
-            passthrough::add_listeners(view, redirection, features, &mut snapshot);
+            passthrough::add_listeners(view, redirection, features, &mut snapshot, &mut report);
         }
+        security::report_unused(view, &mut report);
         if let Some(resource) = tracer
             .and_then(|tracer| tracing_cluster(view, tracer, (&snapshot, outbounds), &mut report))
         {
@@ -169,18 +168,14 @@ fn add_inbounds(
         .map(|networking| model::inbounds(networking, key, report))
         .unwrap_or_default();
     for inbound in &inbounds {
-        let security = InboundSecurity {
-            mesh: &view.mesh.name,
-            mtls_mode: MtlsMode::for_mesh(&view.mesh.spec),
-            permission: policy::for_inbound(view.policies(), inbound.tags),
-        };
         let mut rules = rules::rules(view, tracer, inbound, report);
+        let security = security::for_sidecar(view, inbound, &mut rules, report);
         telemetry.apply_to_inbound(view, inbound, &mut rules, report);
         rules.traffic = traffic::resolve(view, inbound);
         snapshot.insert(TypeUrl::Cluster, cluster::build(inbound, &rules.traffic));
         snapshot.insert(
             TypeUrl::Listener,
-            listener::build(inbound, security, &rules),
+            listener::build(inbound, &security, &rules),
         );
     }
 }

@@ -98,7 +98,7 @@ fn cross_mesh_listener_accepts_identities_of_all_meshes() {
 
 #[test]
 fn sidecar_accepts_own_mesh_identities_without_alpn() {
-    let socket = downstream_mesh("m");
+    let socket = downstream_mesh("m", None);
     let expected = downstream_context(json!({
         "commonTlsContext": {
             "combinedValidationContext": {
@@ -137,6 +137,7 @@ fn mesh_upstream_verifies_spiffe_id() {
     };
     for peer in ["spiffe://m/echo", "spiffe://m/zone-egress"] {
         let socket = upstream_mesh(&ir::MeshTls {
+            limits: None,
             source: source(),
             own_mesh: "m".into(),
             peer_mesh: "m".into(),

@@ -11,7 +11,7 @@ use super::{ALLOW_WEB, DELAY, LIMIT, MTLS_OFF, PERMISSIVE, STRICT, dataplane, re
 use crate::support;
 
 /// Builds a static bootstrap in which the referenced secrets are static too.
-fn bootstrap(rendered: &Rendered) -> Value {
+pub(super) fn bootstrap(rendered: &Rendered) -> Value {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/");
     let read = |name: &str| std::fs::read_to_string(format!("{dir}{name}")).unwrap();
     let key = SecretString::new(read("prime256v1.key"));

@@ -15,7 +15,7 @@ use torii_render::{
     DataplaneFeatures, GroupRenderer, PerProxyInput, PerProxyRenderer, Rendered, render_ingress,
     render_sidecar,
 };
-use torii_resource::defaults::default_policies;
+use torii_resource::defaults::{DEFAULT_POLICY_REVISION, default_policies};
 use torii_resource::{Resource, ResourceKey, Stamp};
 
 use super::app::wait_until;
@@ -72,7 +72,10 @@ impl Network {
                 key,
                 labels: [].into(),
                 spec,
-                created: Stamp::default(),
+                created: Stamp {
+                    revision: DEFAULT_POLICY_REVISION,
+                    ..Stamp::default()
+                },
                 modified: Stamp::default(),
             }));
         }

@@ -1,0 +1,62 @@
+//! Translates MeshTLS into the mTLS mode of an inbound and the TLS parameters of mesh connections
+//! (targetref §4.11).
+
+use torii_ir::{Source, TlsLimits};
+use torii_resource::kinds::MeshTLS;
+use torii_resource::kinds::mesh_tls::{MeshTlsMode, MeshTlsVersion, MeshTlsVersions};
+use torii_resource::targetref::MatchedPolicies;
+
+use super::{UnenforcedRule, check};
+
+/// Returns the policies that cannot be applied. Their inbounds are strict.
+pub fn problems(matched: &MatchedPolicies) -> impl Iterator<Item = UnenforcedRule> {
+    let policies = matched.of_kind::<MeshTLS>().iter();
+    policies.filter_map(|policy| check(policy, "the selected inbounds accept only mTLS"))
+}
+
+fn mode_with_source(matched: &MatchedPolicies) -> Option<(MeshTlsMode, Source)> {
+    if let Some(problem) = problems(matched).next() {
+        return Some((MeshTlsMode::Strict, problem.source));
+    }
+    let merged = matched.inbound::<MeshTLS>()?;
+    Some((merged.conf.mode?, merged.origin("mode").into()))
+}
+
+/// Returns the mode of an inbound that these policies select, or `None` for that of the Mesh.
+pub fn mode(matched: &MatchedPolicies) -> Option<MeshTlsMode> {
+    mode_with_source(matched).map(|(mode, _)| mode)
+}
+
+/// Returns the field that makes an inbound strict, if a policy does.
+pub(super) fn strict_source(matched: &MatchedPolicies) -> Option<Source> {
+    let (mode, source) = mode_with_source(matched)?;
+    (mode == MeshTlsMode::Strict).then_some(source)
+}
+
+/// Returns the limits on the mTLS connections of a proxy, or `None` for Envoy's defaults.
+pub fn limits(matched: &MatchedPolicies) -> Option<TlsLimits> {
+    matched.of_kind::<MeshTLS>().first()?;
+    let valid = matched.filter(|policy| {
+        (policy.spec::<MeshTLS>()).is_some_and(|spec| spec.violations().is_empty())
+    });
+    let merged = valid.inbound::<MeshTLS>()?;
+    let MeshTlsVersions { min, max } = merged.conf.tls_version.unwrap_or_default();
+    let ciphers = merged.conf.tls_ciphers.iter();
+    let ciphers: Vec<_> = ciphers.map(|cipher| cipher.0.clone()).collect();
+    let field = match (min, max) {
+        (MeshTlsVersion::Auto, MeshTlsVersion::Auto) if ciphers.is_empty() => return None,
+        (MeshTlsVersion::Auto, MeshTlsVersion::Auto) => "tlsCiphers",
+        _ => "tlsVersion",
+    };
+    Some(TlsLimits {
+        source: merged.origin(field).into(),
+        min,
+        // Envoy's default for clients is TLS 1.2, which would leave no version.
+        max: if min == MeshTlsVersion::Tls13 {
+            min
+        } else {
+            max
+        },
+        ciphers,
+    })
+}
