@@ -165,6 +165,18 @@ fn only_selected_listeners_stop_serving_mesh_gateway_routes() {
         "default/old: selectors: is not served on port 80 because MeshHTTPRoute default/new";
     assert_reported(&problem_lines(&translation.notes), expected);
 
+    // The route names a host of the listener that is not selected, but is not attached to it.
+    let named = old.replace("{kuma.io/service: gw}", "{l: any}");
+    let named = named.replace("{http: {", "{http: {hostnames: [shop.org], ");
+    let any = http(
+        ("new", &format!("{GATEWAY}, tags: {{l: any}}"), ANY),
+        &rules,
+    );
+    assert_eq!(
+        served(&translate(&index(&[&named, &any]))),
+        ["* new/0 green"]
+    );
+
     let mesh_wide = http(("new", "kind: Mesh", TO_BLUE), &rules);
     let translation = translate(&index(&[old, &mesh_wide]));
     assert_eq!(served(&translation), ["*.org old/0 blue", "* old/0 blue"]);

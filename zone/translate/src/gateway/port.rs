@@ -18,6 +18,7 @@ use crate::gateway::route_table::CachedRouteTable;
 use crate::gateway::virtual_host::Context;
 use crate::gateway::{Translator, ViewChanges};
 use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
+use crate::kuma::virtual_hosts::RoutesByHostname;
 use crate::kuma::{certificate, virtual_hosts};
 use crate::security::{fault, rate_limit};
 use crate::targetref;
@@ -107,7 +108,11 @@ impl Translator {
         let name: Arc<str> = group.routes.as_str().into();
         if port.is_http() {
             let cached = &self.listener_routes;
-            let routes = |listener: usize| &cached[listener].by_hostname;
+            let replaced = RoutesByHostname::default();
+            let routes = |listener: usize| match self.policy_routes.http(listener) {
+                Some(_) => &replaced,
+                None => &cached[listener].by_hostname,
+            };
             let hosts = virtual_hosts::hosts(group, routes, served, report);
             let hosts = targetref::hosts::add(hosts, group, &self.policy_routes, served);
             let context = Context {
