@@ -57,6 +57,7 @@ make test-NAME   run a longer test suite:
   security       check access control, and attack three nodes as an unauthenticated client
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
+  telemetry      scrape proxies with Prometheus, and receive their OTLP traces and logs (installs the tools)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
   targetref      Kuma's recorded answers for the Mesh* policies, with real Envoys (CASES=dir, CASE=name)
   kubernetes     build the images and run the chart on real clusters (needs root, apt and micromamba;
@@ -182,6 +183,8 @@ test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture
 test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture
+test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && \
+	$(CARGO) test -p torii-cli --test e2e policies::telemetry:: -- --include-ignored --nocapture
 # This cluster has no node, so its pods do not run.
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
 	$(TEST) -p torii-kube --profile ci -E 'binary(real)'

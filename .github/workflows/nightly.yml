@@ -27,6 +27,7 @@ jobs:
           - test-security
           - test-soak MINUTES=60
           - test-status
+          - test-telemetry
           - test-upgrade
           - chaos MINUTES=30
           - chaos-mutants

@@ -3,6 +3,7 @@
 
 mod global;
 mod mesh_services;
+mod metrics;
 pub(crate) mod migration;
 mod quickstart;
 mod site;

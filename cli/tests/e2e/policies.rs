@@ -15,6 +15,7 @@ mod matching;
 mod proxy_template;
 mod rate_limit;
 mod retry;
+mod telemetry;
 mod timeout;
 mod traffic_log;
 mod traffic_permission;

@@ -41,6 +41,8 @@ mod rate_limit;
 mod retry;
 mod secret;
 #[cfg(test)]
+mod telemetry_tests;
+#[cfg(test)]
 mod test_util;
 mod timeout;
 mod traffic_log;

@@ -149,13 +149,13 @@ fn summarize(lines: &str) -> String {
 }
 
 /// A TCP server that collects log lines.
-struct LogCollector {
+pub(super) struct LogCollector {
     address: SocketAddr,
     lines: Arc<Mutex<Vec<String>>>,
 }
 
 impl LogCollector {
-    async fn start(address: SocketAddr) -> Self {
+    pub(super) async fn start(address: SocketAddr) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
         let lines: Arc<Mutex<Vec<String>>> = Arc::default();
         let received = lines.clone();
@@ -173,7 +173,7 @@ impl LogCollector {
         Self { address, lines }
     }
 
-    fn lines(&self) -> Vec<String> {
+    pub(super) fn lines(&self) -> Vec<String> {
         self.lines.lock().unwrap().clone()
     }
 }

@@ -135,6 +135,10 @@ impl JsonKind for MeshOpenTelemetryBackend {
             let reason = "has no effect in Torii zones: Envoy exports to spec.endpoint, and does not read OTEL_EXPORTER_OTLP_* variables";
             warnings.add("spec.env", reason);
         }
+        if spec.endpoint.address.is_none() {
+            let reason = "is not set, so proxies export to 127.0.0.1 unless their agent has the variable HOST_IP, which Torii does not set in pods";
+            warnings.add("spec.endpoint.address", reason);
+        }
         warnings
     }
 }

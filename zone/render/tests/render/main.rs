@@ -30,6 +30,7 @@ mod renderer;
 mod services;
 mod sidecar;
 mod support;
+mod telemetry;
 mod tls;
 mod traffic;
 mod tunnel;
