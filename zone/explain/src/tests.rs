@@ -295,3 +295,30 @@ fn mesh_http_route_is_explained_with_its_order() {
     assert_eq!(other.chosen.unwrap().route, "MeshHTTPRoute default/b");
     assert_eq!(other.others[0].reason, "header x-a does not start with can");
 }
+
+#[test]
+fn limits_name_target_ref_policy_of_each_value() {
+    let resources = format!(
+        "{RESOURCES}---
+{{type: MeshTimeout, name: all, spec: {{to: [{{targetRef: {{kind: Mesh}},
+  default: {{connectionTimeout: 3s, http: {{requestTimeout: 4s}}}}}}]}}}}
+---
+{{type: MeshTimeout, name: edge, spec: {{targetRef: {{kind: MeshGateway, name: edge}},
+  to: [{{targetRef: {{kind: Mesh}}, default: {{http: {{requestTimeout: 30s}}}}}}]}}}}
+---
+{{type: MeshHealthCheck, name: blue, spec: {{to: [{{targetRef: {{kind: MeshService, name: blue}},
+  default: {{interval: 5s, http: {{path: /up}}}}}}]}}}}"
+    );
+    let explanation = explain_url_with(&resources, "http://b.com:8080/api", &[]);
+    let limits = &forwarded(&explanation).limits;
+    assert_eq!(limits.request_timeout.as_deref(), Some("30s"));
+    assert_eq!(limits.upstream, ["blue: health check GET /up every 5s"]);
+    assert_eq!(
+        limits.set_by,
+        [
+            "MeshHealthCheck default/blue, spec.to[0]: http.path, interval",
+            "MeshTimeout default/all, spec.to[0]: connectionTimeout",
+            "MeshTimeout default/edge, spec.to[0]: http.requestTimeout",
+        ]
+    );
+}

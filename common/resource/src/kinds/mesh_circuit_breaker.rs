@@ -249,3 +249,6 @@ impl MeshOutlierDetectors {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

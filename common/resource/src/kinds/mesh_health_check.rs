@@ -271,3 +271,6 @@ impl MeshHttpCheck {
         ]
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -368,3 +368,6 @@ impl TargetRefKind for MeshLoadBalancingStrategy {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -482,3 +482,6 @@ impl MeshRetryAttempts {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -180,3 +180,6 @@ impl MeshTimeoutConf {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

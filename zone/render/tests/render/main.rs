@@ -33,5 +33,6 @@ mod support;
 mod telemetry;
 mod tls;
 mod traffic;
+mod traffic_policies;
 mod tunnel;
 mod warnings;
