@@ -12,6 +12,7 @@ mod health_check;
 mod hitless_update;
 mod ineffective;
 mod matching;
+mod mesh_traffic;
 mod proxy_template;
 mod rate_limit;
 mod retry;
@@ -72,6 +73,14 @@ async fn endpoint_policies_take_effect() {
     health_check::tcp_health_check_sends_and_expects_payload(&fixture).await;
     timeout::connect_timeout_fires(&fixture).await;
     traffic_permission::external_service_requires_permission(&fixture).await;
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn target_ref_endpoint_policies_take_effect() {
+    let fixture = PolicyFixture::start(&["east"]).await;
+    mesh_traffic::policies_select_endpoints(&fixture).await;
     fixture.stop().await;
 }
 

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use torii_ir::{self as ir, Duration, ResourceRef, Source, Sourced};
+use torii_ir::{self as ir, Duration, Source, Sourced};
 use torii_mesh::{Protocol, UpstreamView};
 use torii_resource::json_kind::{GoDuration, IntOrString};
 use torii_resource::kinds::{
@@ -145,14 +145,7 @@ pub(crate) fn apply_to_gateway_tcp(
 
 /// Returns the source of the value at `path`, such as `http.requestTimeout`.
 fn source<C>(merged: &Merged<'_, C>, path: &str) -> Source {
-    let origin = merged.origin(path);
-    let key = &origin.policy.key;
-    let resource = ResourceRef {
-        kind: origin.policy.kind,
-        mesh: key.mesh.as_str().into(),
-        name: key.name.as_str().into(),
-    };
-    resource.field(origin.field)
+    merged.origin(path).into()
 }
 
 /// Returns the source of each value at or below `path`, which is empty for the whole configuration.

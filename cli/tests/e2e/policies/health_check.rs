@@ -58,7 +58,7 @@ pub(super) async fn tcp_health_check_sends_and_expects_payload(fixture: &PolicyF
 }
 
 /// Waits until `endpoint` does or does not receive requests, according to `expected`.
-async fn wait_for_traffic(fixture: &PolicyFixture, endpoint: &Backend, expected: bool) {
+pub(super) async fn wait_for_traffic(fixture: &PolicyFixture, endpoint: &Backend, expected: bool) {
     let description = format!("the endpoint receives requests: {expected}");
     wait_until(&description, DEADLINE, || async {
         let before = endpoint.hits("GET /");

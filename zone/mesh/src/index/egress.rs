@@ -8,7 +8,7 @@ use imbl::OrdMap;
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::tags::{ZONE, match_rank};
-use torii_resource::targetref::{MatchedPolicies, ResourceIdentity};
+use torii_resource::targetref::ResourceIdentity;
 
 use crate::index::available_services::requested_subsets;
 use crate::index::mesh::MeshIndex;
@@ -95,7 +95,8 @@ impl MeshIndex {
                     cross_mesh: BTreeMap::new(),
                     // Client policies were already applied by the client's own proxy.
                     policies: PolicySet::default(),
-                    matched: MatchedPolicies::default(),
+                    // Only the egress can check, balance and choose between the real endpoints.
+                    matched: tables.target_refs.effective().clone(),
                 }),
                 mesh: settings,
                 zone: context.zone.clone(),
