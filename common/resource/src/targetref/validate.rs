@@ -202,15 +202,3 @@ pub(crate) fn warn_deprecated_target(target: Option<&TargetRef>, warnings: &mut 
     let reason = format!("{kind} value for 'targetRef.kind' is deprecated, use {replacement}");
     warnings.add("spec.targetRef.kind", reason);
 }
-
-/// Temporary spec of the kinds that have no type yet.
-#[derive(Debug, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[allow(dead_code, missing_docs)]
-pub struct UntypedSpec {
-    target_ref: Option<TargetRef>,
-    to: Option<Vec<serde_json::Map<String, serde_json::Value>>>,
-    from: Option<Vec<serde_json::Map<String, serde_json::Value>>>,
-    rules: Option<Vec<serde_json::Map<String, serde_json::Value>>>,
-    default: Option<serde_json::Map<String, serde_json::Value>>,
-}

@@ -241,3 +241,30 @@ fn missing_certificate_is_reported_only_where_egress_is_needed() {
     );
     assert!(east_errors.contains("torii.io/zones"), "{east_errors}");
 }
+
+#[test]
+fn mesh_traffic_permission_replaces_permissions_of_all_external_services() {
+    let permission = "type: MeshTrafficPermission
+name: mail
+spec:
+  targetRef: {kind: MeshService, name: mail}
+  from: [{targetRef: {kind: MeshService, name: batch}, default: {action: Allow}}]";
+    let mut index = index();
+    index.apply(changes(&parse_resources(permission).0));
+    let view = index.egress(&ProxyId::egress("out")).unwrap();
+    let rendered = render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA));
+    let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
+    let first_filter = |service: &str| {
+        let chains = listeners["inbound:10.0.0.9:10001"]["filterChains"].as_array();
+        let name = format!("{service}{{mesh=default}}");
+        let mut chains = chains.unwrap().iter();
+        let chain = chains.find(|chain| chain["filterChainMatch"]["serverNames"][0] == *name);
+        &chain.unwrap()["filters"][0]["typedConfig"]
+    };
+    let policy = &first_filter("mail")["rules"]["policies"]["MeshTrafficPermission"];
+    let principal = &policy["principals"][0]["authenticated"]["principalName"];
+    assert_eq!(principal["exact"], "spiffe://default/batch");
+    let weather = &first_filter("weather")["routeConfig"]["typedPerFilterConfig"];
+    let rules = &weather["envoy.filters.http.rbac"]["rbac"]["rules"];
+    assert_eq!(*rules, serde_json::json!({}), "all requests get 403");
+}

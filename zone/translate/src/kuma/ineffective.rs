@@ -9,6 +9,7 @@ use torii_resource::gateway_warnings::{GatewayBinding, ListenerBinding};
 use torii_resource::kinds::{self, TrafficLog, TrafficRoute, VirtualOutbound};
 use torii_resource::policy::Policy;
 use torii_resource::tags::{SERVICE, match_rank};
+use torii_resource::targetref::TargetKind;
 use torii_resource::{ResourceKey, defaults, hostname};
 
 use crate::kuma::policies;
@@ -55,6 +56,25 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
     for outbound in view.policies::<VirtualOutbound>().filter(names_gateway) {
         let reason = "has no effect on builtin gateways: they have no outbounds";
         note(&outbound.key, "selectors", reason);
+    }
+    for policy in view
+        .access
+        .policies
+        .of_kind::<kinds::MeshTrafficPermission>()
+    {
+        let target = &policy.target;
+        let service = match target.kind {
+            TargetKind::MeshService | TargetKind::MeshServiceSubset => Some(&target.name),
+            _ => target.tags.get(SERVICE),
+        };
+        let is_external = |service: &String| view.upstreams.externals.contains_key(&**service);
+        if service.is_some() && service == view.tags.get(SERVICE) {
+            let reason = "has no effect on builtin gateways: to restrict a cross-mesh listener, use a TrafficPermission with kuma.io/mesh in its sources";
+            note(&policy.key, "spec.targetRef", reason);
+        } else if service.is_some_and(is_external) && !mesh.uses_zone_egress() {
+            let reason = "has no effect on an ExternalService that proxies connect to directly: set routing.zoneEgress in the Mesh, or use a TrafficPermission";
+            note(&policy.key, "spec.targetRef", reason);
+        }
     }
     report_mesh(mesh, report);
 }

@@ -122,7 +122,7 @@ impl<'a> Authorizer<'a> {
         let policies = matched.of_kind::<MeshTrafficPermission>();
         let rules = (!policies.is_empty()).then(|| access_rules(policies, problems));
         if self.mesh.mtls().is_none() {
-            return without_mtls(rules, matched, problems);
+            return without_mtls(self.mesh, rules, matched, problems);
         }
         if let Some(rules) = rules {
             return Authorization::Rules(rules);
@@ -227,6 +227,7 @@ fn closed<'a>(
 /// is closed. One that only lists allowed clients stays open, because such policies are written
 /// before mTLS is enabled.
 fn without_mtls<'a>(
+    mesh: &MeshSettings,
     rules: Option<AccessRules>,
     matched: &MatchedPolicies,
     problems: &mut Vec<UnenforcedRule>,
@@ -246,6 +247,11 @@ fn without_mtls<'a>(
         if problems.iter().any(|problem| problem.source == source) {
             return Authorization::Rules(AccessRules::deny_all(source));
         }
+        // Also fails `--wait` for a change of the Mesh that disables mTLS.
+        problems.push(UnenforcedRule {
+            source: ResourceRef::of::<Mesh>("", mesh.name.clone()).field("mtls"),
+            reason: format!("{} needs mTLS, so {DENIES_ALL}: {FIX}", source.resource),
+        });
         return closed(source, format!("{CAUSE}, so {DENIES_ALL}: {FIX}"), problems);
     }
     if let Some(rule) = rules.first().filter(|_| for_all.is_none()) {
