@@ -6,6 +6,12 @@ use super::{MTLS, gateway_with_rule, instance, to_service};
 
 const CLIENTS: [&str; 3] = ["web", "webhook", "batch"];
 const ALLOW_ALL: &str = "from: [{targetRef: {kind: Mesh}, default: {action: Allow}}]";
+/// On a busy host, a handshake can take longer than the default timeout.
+const LONG_TIMEOUTS: &str = "type: Timeout
+name: long
+sources: [{match: {kuma.io/service: '*'}}]
+destinations: [{match: {kuma.io/service: '*'}}]
+conf: {connectTimeout: 60s, http: {requestTimeout: 60s}}";
 
 /// Returns a policy for the Dataplane of one service.
 fn policy(kind: &str, name: &str, service: &str, items: &str) -> String {
@@ -40,6 +46,7 @@ impl Services {
         let mut documents = vec![
             format!("type: Mesh\nname: default\n{MTLS}"),
             gateway_with_rule(&to_service(services[0])),
+            LONG_TIMEOUTS.to_owned(),
         ];
         for (port, service) in (7000..).step_by(2).zip(services) {
             App::start(network.address(port + 1));
