@@ -45,6 +45,19 @@ async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
         }
     }
 
+    let explain = [
+        "explain",
+        "http://foo.example.com:8080/web",
+        "--gateway",
+        "edge-gateway",
+        "--zone",
+        "east",
+    ];
+    let explanation = fixture.playground.torii(&explain, "").await.unwrap();
+    for policy in ["MeshAccessLog default/outbound", "MeshTrace default/all"] {
+        assert!(explanation.contains(policy), "{explanation}");
+    }
+
     let collector = LogCollector::start(SocketAddr::from((address, 5140))).await;
     // Envoy flushes after 64 KiB or ten seconds. The quote must be escaped.
     let agent = format!("\"{}", "a".repeat(16_000));

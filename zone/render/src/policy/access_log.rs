@@ -219,7 +219,11 @@ fn filter(conditions: &[LogCondition]) -> Option<AccessLogFilter> {
             format!("connection.requested_server_name == {}", quote(name))
         }
         LogCondition::Rule(index) => format!("xds.route_name == '{}'", route_name(*index)),
-        LogCondition::NotRule(index) => format!("xds.route_name != '{}'", route_name(*index)),
+        // See findings/envoy-cel-log-filter-drops-unrouted-requests.sh.
+        LogCondition::NotRule(index) => format!(
+            "(!has(xds.route_name) || xds.route_name != '{}')",
+            route_name(*index)
+        ),
     });
     let config = ExpressionFilter {
         expression: terms.reduce(|all, term| format!("{all} && {term}"))?,

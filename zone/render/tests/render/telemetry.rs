@@ -179,7 +179,10 @@ fn log_of_route_replaces_log_of_destination_on_its_rules() {
             HTTP,
             "/filter/extensionFilter/typedConfig/expression"
         ),
-        json!(["xds.route_name != 'rule_0'", "xds.route_name == 'rule_0'"])
+        json!([
+            "(!has(xds.route_name) || xds.route_name != 'rule_0')",
+            "xds.route_name == 'rule_0'"
+        ])
     );
     let routes = &filter(&rendered, HTTP)["routeConfig"]["virtualHosts"][0]["routes"];
     assert_eq!(

@@ -13,6 +13,17 @@ use crate::policy::access_log::format::placeholder;
 use crate::policy::access_log::{DEFAULT_HTTP, DEFAULT_TCP, LogOrigin};
 use crate::policy::telemetry::TelemetryProxy;
 
+/// Further operators that Envoy accepts in a log, whose arguments are keywords.
+const WITH_KEYWORD: [&str; 7] = [
+    "%GRPC_STATUS(CAMEL_STRING)%",
+    "%GRPC_STATUS(NUMBER)%",
+    "%GRPC_STATUS(SNAKE_STRING)%",
+    "%PATH(NQ)%",
+    "%PATH(NQ:ORIG_OR_PATH)%",
+    "%PATH(WQ)%",
+    "%RESPONSE_CODE_DETAILS(ALLOW_WHITESPACES)%",
+];
+
 /// Translates the formats for one direction of a filter chain.
 pub(super) struct LogTemplates<'a> {
     pub(super) proxy: &'a TelemetryProxy<'a>,
@@ -51,9 +62,6 @@ impl LogTemplates<'_> {
             return self.entry(None);
         };
         let field = |camel: &str, snake: &str| body.get(camel).or_else(|| body.get(snake));
-        fn values(list: &Value) -> impl Iterator<Item = &Value> {
-            list["values"].as_array().into_iter().flatten()
-        }
         if let Some(text) = field("stringValue", "string_value")
             .unwrap_or(body)
             .as_str()
@@ -102,10 +110,17 @@ impl LogTemplates<'_> {
         };
         match (value, operator.check()) {
             (Some(value), _) if operator.is_bare() => Ok(format::escape_literal(&value)),
-            (_, Err(reason)) if !format::is_valid(operator) => {
+            (_, Err(reason))
+                if !format::is_valid(operator) && !WITH_KEYWORD.contains(&operator.text) =>
+            {
                 Err(format!("{}: {reason}", operator.text))
             }
             _ => Ok(operator.text.to_owned()),
         }
     }
+}
+
+/// Returns the items of an OTLP `ArrayValue` or `KeyValueList`.
+fn values(list: &Value) -> impl Iterator<Item = &Value> {
+    list["values"].as_array().into_iter().flatten()
 }
