@@ -58,7 +58,7 @@ fn render_kinds() -> String {
             (true, false) => "global",
             (false, _) => "zone",
         };
-        let effect = if kind.is_opaque() { "none" } else { "applied" };
+        let effect = if kind.is_json() { "none" } else { "applied" };
         let (plural, short) = (kind_arg::plural(kind), kind.short_names.join(","));
         table.plain_row([&plural, &short, kind.name, scope, written_on, effect]);
     }

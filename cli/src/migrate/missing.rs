@@ -104,7 +104,7 @@ pub(super) fn report_omissions(
 }
 
 fn referenced_secrets(resource: &ImportedResource) -> Vec<String> {
-    if !resource.parsed.kind.descriptor.is_opaque() {
+    if !resource.parsed.kind.descriptor.is_json() {
         let secrets = secret_refs::referenced_by(resource.key(), &resource.parsed.spec);
         return secrets.into_keys().collect();
     }

@@ -108,7 +108,7 @@ impl FakeZone {
             let request = self.next_request().await;
             assert_eq!(request.node.as_ref().unwrap().id, ZONE);
             if request.response_nonce.is_empty() {
-                // The recording predates Torii's subscriptions to opaque kinds. The zone has none
+                // The recording predates Torii's subscriptions to JSON kinds. The zone has none
                 // of those, so respond with an empty set.
                 let response = recorded.get(&request.type_url).cloned();
                 let response = response.unwrap_or_else(|| DeltaDiscoveryResponse {

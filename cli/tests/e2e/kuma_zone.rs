@@ -214,7 +214,7 @@ spec:
 
 /// A zone that migrates from a Kuma global control plane may have policies that were not imported.
 /// An empty response would delete them and could allow denied traffic. Torii therefore responds for
-/// an opaque kind only after it has stored a resource of that kind, and never for unknown kinds.
+/// a JSON kind only after it has stored a resource of that kind, and never for unknown kinds.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kuma recordings"]
 async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
@@ -240,7 +240,7 @@ async fn check_responses(subscriptions: &[DeltaDiscoveryRequest]) {
         .unwrap();
 
     let is_rendered =
-        |name: &String| registry::by_name(name).is_some_and(|kind| !kind.descriptor.is_opaque());
+        |name: &String| registry::by_name(name).is_some_and(|kind| !kind.descriptor.is_json());
     let types = subscriptions.iter().map(|request| request.type_url.clone());
     let mut expected_types: BTreeSet<String> = types.filter(is_rendered).collect();
     assert!(

@@ -229,7 +229,7 @@ async fn seed(playground: &Playground) {
         .await
         .unwrap();
     let mut on_global = fs::read_to_string(file("global.yaml")).unwrap();
-    for kind in KINDS.iter().filter(|kind| kind.is_opaque_policy()) {
+    for kind in KINDS.iter().filter(|kind| kind.is_target_ref_policy()) {
         let kind = kind.descriptor.name;
         on_global +=
             &format!("---\n{{type: {kind}, name: example, spec: {{targetRef: {{kind: Mesh}}}}}}\n");

@@ -337,13 +337,13 @@ fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
         return true;
     }
     let kind = registry::by_name(resource.key.kind.as_str());
-    let Some(kind) = kind.filter(|kind| kind.descriptor.is_opaque()) else {
+    let Some(kind) = kind.filter(|kind| kind.descriptor.is_json()) else {
         return true;
     };
     let Ok(spec) = serde_json::from_slice::<Spec>(&resource.spec) else {
         return true;
     };
-    if kind.is_opaque_policy() {
+    if kind.is_target_ref_policy() {
         return spec.target_ref.is_some() && !is_forwarded(resource);
     }
     let selector = spec.selector;

@@ -118,7 +118,7 @@ pub fn superseded_policies(
             &key.name,
             mtls.is_none_or(|mtls| mtls.enabled_backend.is_empty()),
         )
-    } else if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque())
+    } else if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json())
         && labels.get(label::EFFECT) != Some("shadow")
     {
         (&key.mesh, kind == MeshTrafficPermission::DESCRIPTOR.name)

@@ -134,7 +134,7 @@ pub struct Descriptor {
 
 impl Descriptor {
     /// Returns whether this is a [`JsonKind`].
-    pub const fn is_opaque(&self) -> bool {
+    pub const fn is_json(&self) -> bool {
         self.message.is_empty()
     }
 
@@ -348,7 +348,7 @@ impl KindEntry {
     }
 
     /// Returns whether this is a targetRef policy kind.
-    pub fn is_opaque_policy(&self) -> bool {
+    pub fn is_target_ref_policy(&self) -> bool {
         matches!(
             self.validator,
             Validator::Json {

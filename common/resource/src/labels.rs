@@ -130,10 +130,10 @@ pub fn check(
             &format!("must be the mesh of the resource, '{}'", key.mesh),
         );
     }
-    // As recorded from Kuma 2.13.9, a zone write of an opaque kind must explicitly set the origin
+    // As recorded from Kuma 2.13.9, a zone write of a JSON kind must explicitly set the origin
     // label, unless it comes from a Kubernetes namespace.
     if matches!(mode, Mode::Zone(_))
-        && descriptor.is_opaque()
+        && descriptor.is_json()
         && !user_labels.contains_key(label::ORIGIN)
         && !user_labels.contains_key(label::NAMESPACE)
     {

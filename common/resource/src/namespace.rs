@@ -100,7 +100,8 @@ fn application_role(spec: RoleSpec, namespace: &str) -> Result<&'static str, &'s
 /// well as the label, because the resource may come from a zone that did not validate it.
 pub fn is_producer_policy(resource: &Resource) -> bool {
     resource.label(label::POLICY_ROLE) == Some(PRODUCER)
-        && registry::by_name(resource.key.kind.as_str()).is_some_and(KindEntry::is_opaque_policy)
+        && registry::by_name(resource.key.kind.as_str())
+            .is_some_and(KindEntry::is_target_ref_policy)
         && resource.label(label::NAMESPACE).is_some_and(|namespace| {
             application_role(RoleSpec::parse(&resource.spec), namespace) == Ok(PRODUCER)
         })
@@ -120,7 +121,7 @@ pub(crate) fn set_labels(
         // A copy of another zone's policy keeps the role that it has there.
         let is_copy = labels.get(label::ORIGIN).map(String::as_str) == Some(ORIGIN_GLOBAL)
             && labels.contains_key(label::ZONE);
-        if kind.is_opaque_policy() && labels.contains_key(label::NAMESPACE) && !is_copy {
+        if kind.is_target_ref_policy() && labels.contains_key(label::NAMESPACE) && !is_copy {
             labels.insert(label::POLICY_ROLE.to_owned(), SYSTEM.to_owned());
         }
         return;
@@ -130,14 +131,14 @@ pub(crate) fn set_labels(
         let reason = format!("a {kind} can only be created in the control plane's namespace");
         violations.add("metadata.namespace", reason);
     }
-    if !descriptor.is_opaque() || descriptor.scope != Scope::Mesh {
+    if !descriptor.is_json() || descriptor.scope != Scope::Mesh {
         return;
     }
     let mut set = |key: &str, value: &str| labels.insert(key.to_owned(), value.to_owned());
     set(label::DISPLAY_NAME, name);
     set(label::NAMESPACE, namespace);
     set(label::ENV, ENV_KUBERNETES);
-    if kind.is_opaque_policy() {
+    if kind.is_target_ref_policy() {
         let spec = RoleSpec::parse(spec);
         let target = spec.target_ref.as_ref().map(|target| target.kind.as_str());
         if GATEWAY_KINDS.contains(&descriptor.name)

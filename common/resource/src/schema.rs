@@ -32,7 +32,7 @@ pub enum SchemaDialect {
 
 /// Returns the schema of a kind's spec, which is the `spec` of its Kubernetes object.
 pub fn spec(kind: &KindEntry, dialect: SchemaDialect) -> Value {
-    if kind.descriptor.is_opaque() {
+    if kind.descriptor.is_json() {
         return dialect.derived(kind.json_schema());
     }
     let message = torii_proto::descriptor::kuma().get_message_by_name(kind.descriptor.message);
@@ -57,7 +57,7 @@ pub fn universal(kind: &KindEntry) -> Value {
         properties["mesh"] = json!({"readOnly": true, "description": "Ignored."});
     }
     let spec = spec(kind, SchemaDialect::JsonSchema);
-    let (mut document, required) = if kind.descriptor.is_opaque() {
+    let (mut document, required) = if kind.descriptor.is_json() {
         let document = json!({
             "type": "object",
             "properties": {"spec": spec},

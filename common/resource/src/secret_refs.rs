@@ -60,7 +60,7 @@ pub fn may_reference_secrets(kind: &str) -> bool {
         MeshGateway::DESCRIPTOR.name,
     ]
     .contains(&kind)
-        || registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque())
+        || registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json())
 }
 
 /// Returns whether this is a dataplane token Secret, which the mesh needs even though nothing
@@ -70,7 +70,7 @@ pub fn is_token_secret(name: &str) -> bool {
 }
 
 /// Returns the Secrets in its mesh that a resource references, each with the proxies that need it
-/// for this resource. In an opaque kind, any string may be a Secret name.
+/// for this resource. In a JSON kind, any string may be a Secret name.
 pub fn referenced_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretConsumers> {
     let with_consumers = |names: Vec<String>, consumers: SecretConsumers| {
         let entries = names.into_iter().map(|name| (name, consumers.clone()));
@@ -87,7 +87,7 @@ pub fn referenced_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretC
             let (names, selectors) = gateway_secrets(spec);
             with_consumers(names, SecretConsumers::Gateways(selectors))
         }
-        kind if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque()) => {
+        kind if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json()) => {
             let mut strings = Vec::new();
             // A spec that does not parse references nothing.
             collect_strings(

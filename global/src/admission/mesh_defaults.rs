@@ -48,7 +48,7 @@ fn superseded_in_request(write: &PlannedWrite<'_>) -> BTreeSet<ResourceKey> {
         key, labels, spec, ..
     } = write.resource;
     let no_labels = [].into();
-    let kinds = KINDS.iter().filter(|kind| kind.descriptor.is_opaque());
+    let kinds = KINDS.iter().filter(|kind| kind.descriptor.is_json());
     let others = kinds.flat_map(|kind| write.after.list_in(kind.descriptor.name, &key.name));
     let others =
         others.map(|(key, spec)| (key, write.after.labels(key).unwrap_or(&no_labels), spec));

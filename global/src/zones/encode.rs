@@ -57,7 +57,7 @@ impl Encoder {
         let snapshot = FullSnapshot {
             checkpoint: checkpoint(cluster_id, view.epoch(), view.revision()),
             types: state.types.clone(),
-            // Not needed for a Torii zone, which does its own fencing and where the opaque kinds
+            // Not needed for a Torii zone, which does its own fencing and where the JSON kinds
             // have no effect.
             complete: (!variant.is_torii()).then(|| Arc::new(authoritative_kinds(&view))),
         };
@@ -190,7 +190,7 @@ impl EncodedState {
     }
 }
 
-/// Returns the kinds for which an empty set is authoritative: the supported kinds, and the opaque
+/// Returns the kinds for which an empty set is authoritative: the supported kinds, and the JSON
 /// kinds that were ever written here.
 ///
 /// A zone that migrates from a Kuma global control plane keeps its resources of the other kinds,

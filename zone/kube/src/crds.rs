@@ -89,7 +89,7 @@ fn instance_definition() -> CustomResourceDefinition {
 
 fn definition(kind: &Descriptor) -> CustomResourceDefinition {
     // Other mesh-scoped kinds have their mesh in a label.
-    let has_mesh_field = kind.scope == Scope::Mesh && !kind.is_opaque();
+    let has_mesh_field = kind.scope == Scope::Mesh && !kind.is_json();
     let version = CustomResourceDefinitionVersion {
         name: VERSION.to_owned(),
         served: true,
@@ -150,14 +150,14 @@ fn columns(kind: &Descriptor) -> Vec<CustomResourceColumnDefinition> {
         ..CustomResourceColumnDefinition::default()
     };
     let mut columns = Vec::new();
-    if kind.scope == Scope::Mesh && kind.is_opaque() {
+    if kind.scope == Scope::Mesh && kind.is_json() {
         columns.push(column("Mesh", "string", r".metadata.labels.kuma\.io/mesh"));
     } else if kind.scope == Scope::Mesh {
         columns.push(column("Mesh", "string", ".mesh"));
     }
     let accepted = r#".status.conditions[?(@.type=="Accepted")].status"#;
     columns.push(column("Accepted", "string", accepted));
-    if !kind.is_opaque() {
+    if !kind.is_json() {
         let reason = r#".status.conditions[?(@.type=="Served")].reason"#;
         columns.push(column("Served", "string", ".status.served"));
         columns.push(column("Reason", "string", reason));

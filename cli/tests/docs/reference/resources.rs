@@ -43,7 +43,7 @@ fn page_is_up_to_date() {
         .iter()
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.access != Access::Internal)
-        .partition(|kind| kind.is_opaque());
+        .partition(|kind| kind.is_json());
     let mut blocks = vec![
         INTRODUCTION.to_owned(),
         overview(&interpreted),
@@ -62,7 +62,7 @@ fn page_is_up_to_date() {
 
 fn overview(kinds: &[&Descriptor]) -> String {
     let rows = kinds.iter().map(|kind| {
-        let name = match kind.is_opaque() {
+        let name = match kind.is_json() {
             true => kind.name.to_owned(),
             false => format!("[{}](#{})", kind.name, kind.name.to_lowercase()),
         };

@@ -22,7 +22,7 @@ pub(super) struct TargetRefs<'a> {
 impl<'a> TargetRefs<'a> {
     pub(super) fn for_mesh(view: &View, mesh: &str, local_zone: &'a str) -> Self {
         let mut table = PolicyTable::default();
-        for kind in KINDS.iter().filter(|kind| kind.is_opaque_policy()) {
+        for kind in KINDS.iter().filter(|kind| kind.is_target_ref_policy()) {
             for resource in view.list_in(kind.descriptor.name, mesh) {
                 table.put(&resource.key, kind.decode_target_ref_policy(resource));
             }

@@ -3,7 +3,7 @@
 use torii_resource::meta::label;
 use torii_resource::{Resource, registry};
 
-/// Kinds that have a KRI in Kuma 2.13, with their short names. In addition, every opaque kind has a
+/// Kinds that have a KRI in Kuma 2.13, with their short names. In addition, every JSON kind has a
 /// KRI that uses its first short name.
 const SHORT_NAMES: [(&str, &str); 5] = [
     ("Dataplane", "dp"),
@@ -19,7 +19,7 @@ pub(crate) fn short_name(kind: &str) -> &'static str {
         return short;
     }
     registry::by_name(kind)
-        .filter(|kind| kind.descriptor.is_opaque())
+        .filter(|kind| kind.descriptor.is_json())
         .and_then(|kind| kind.descriptor.short_names.first())
         .copied()
         .unwrap_or_default()

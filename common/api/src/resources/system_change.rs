@@ -104,16 +104,16 @@ pub fn split_into_proposals(
 }
 
 /// Returns the metadata entry that records that the global control plane has stored resources of an
-/// opaque kind. From then on, an empty set means that there are none, not that they have yet to be
-/// imported. Returns `None` if the entry exists or the kind is not opaque.
+/// JSON kind. From then on, an empty set means that there are none, not that they have yet to be
+/// imported. Returns `None` if the entry exists or the kind is not a JSON kind.
 pub fn mark_in_use(view: &View, kind: &Descriptor) -> Option<(String, Option<Bytes>)> {
     let key = in_use_key(kind);
-    (kind.is_opaque() && view.metadata_value(&key).is_none()).then_some((key, Some(Bytes::new())))
+    (kind.is_json() && view.metadata_value(&key).is_none()).then_some((key, Some(Bytes::new())))
 }
 
 /// Returns whether an empty set of this kind is authoritative (see [`mark_in_use`]).
 pub fn is_complete(view: &View, kind: &Descriptor) -> bool {
-    !kind.is_opaque() || view.metadata_value(&in_use_key(kind)).is_some()
+    !kind.is_json() || view.metadata_value(&in_use_key(kind)).is_some()
 }
 
 fn in_use_key(kind: &Descriptor) -> String {

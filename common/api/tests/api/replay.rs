@@ -171,8 +171,8 @@ fn sorted(mut keys: Vec<&String>) -> Vec<&String> {
 fn is_expected(item: &Value) -> bool {
     let name = item["name"].as_str().unwrap();
     let kind = item["type"].as_str().unwrap();
-    // Kuma creates default resources of the kinds that Torii treats as opaque.
-    let is_default = registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque())
+    // Kuma creates default resources of the kinds that Torii stores as JSON.
+    let is_default = registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json())
         || matches!(kind, "Secret" | "GlobalSecret");
     !(name.starts_with("rec-zone-") || is_default && !name.starts_with("rec-"))
 }

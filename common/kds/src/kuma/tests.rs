@@ -137,7 +137,7 @@ fn mesh_is_subscribed_first_and_progress_last() {
     }
     let (opaque, rendered): (Vec<_>, Vec<_>) = global_types().into_iter().partition(|name| {
         let kind = registry::by_name(name.as_str()).unwrap();
-        kind.descriptor.is_opaque()
+        kind.descriptor.is_json()
     });
     assert_eq!(
         rendered,

@@ -400,7 +400,7 @@ fn assert_valid_for_kuma_zone(responses_by_type: &BTreeMap<String, DeltaDiscover
             assert_eq!(meta.version, "", "Kuma leaves the version empty");
             assert_eq!(wire.name, format!("{}.{}", meta.name, meta.mesh));
             let kind = &registry::by_name(type_url).unwrap().descriptor;
-            let expected = if kind.is_opaque() {
+            let expected = if kind.is_json() {
                 String::new()
             } else {
                 format!("type.googleapis.com/{}", kind.message)

@@ -123,8 +123,8 @@ pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<ReceivedReso
         reason,
     };
     let any = body.spec.unwrap_or_default();
-    if kind.descriptor.is_opaque() && any.type_url.is_empty() {
-        spec::check_opaque(&any.value).map_err(|error| malformed(error.to_string()))?;
+    if kind.descriptor.is_json() && any.type_url.is_empty() {
+        spec::check_json(&any.value).map_err(|error| malformed(error.to_string()))?;
         return Ok(ReceivedResource {
             labels: (&meta.labels).into(),
             spec: any.value.into(),
@@ -173,7 +173,7 @@ fn lookup_kind(kind: &str) -> Result<&'static KindEntry, AnyError> {
 
 /// Returns an empty URL for kinds whose spec is JSON (kds §1.5).
 fn type_url(kind: &KindEntry) -> String {
-    if kind.descriptor.is_opaque() {
+    if kind.descriptor.is_json() {
         return String::new();
     }
     format!("{TYPE_URL_PREFIX}{}", kind.descriptor.message)

@@ -58,14 +58,14 @@ pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, V
         }
         _ => (resource.key.name.as_str(), Some(system_namespace)),
     };
-    let opaque = kind.descriptor.is_opaque();
-    let object_meta = if opaque && kind.descriptor.scope == Scope::Mesh {
+    let is_json = kind.descriptor.is_json();
+    let object_meta = if is_json && kind.descriptor.scope == Scope::Mesh {
         object_metadata(&with_mesh_label(resource), name, namespace)
     } else {
         object_metadata(resource, name, namespace)
     };
     object.insert("metadata".to_owned(), object_meta);
-    if !opaque && kind.descriptor.scope == Scope::Mesh {
+    if !is_json && kind.descriptor.scope == Scope::Mesh {
         object.insert("mesh".to_owned(), Value::from(resource.key.mesh.as_str()));
     }
     object.insert("spec".to_owned(), Value::Object(spec));
@@ -120,7 +120,7 @@ fn core_object(
     Ok(Value::Object(object))
 }
 
-/// Secrets and opaque kinds store their mesh in a label. All other kinds use a field.
+/// Secrets and JSON kinds store their mesh in a label. All other kinds use a field.
 fn with_mesh_label(resource: &Resource) -> Resource {
     let mut labeled = resource.clone();
     labeled.labels.insert(label::MESH, &resource.key.mesh);
@@ -303,7 +303,7 @@ fn read_mesh(
             .unwrap_or_else(|| "default".to_owned());
     }
     match labels.get(label::MESH) {
-        Some(label) if kind.descriptor.is_opaque() => label.clone(),
+        Some(label) if kind.descriptor.is_json() => label.clone(),
         _ => metadata::read_mesh(node, labels, options.default_mesh, violations),
     }
 }

@@ -1,5 +1,5 @@
 //! Converts a spec between its stored bytes and a document. Specs are protobuf messages, except for
-//! opaque kinds, which are stored as JSON.
+//! JSON kinds, which are stored as JSON.
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
@@ -17,7 +17,7 @@ use crate::violation::Violations;
 /// # Errors
 /// Fails if the stored bytes do not decode as the kind's spec.
 pub fn decode_fields(kind: &KindEntry, spec: &[u8]) -> Result<Map<String, Value>, Violations> {
-    if !kind.descriptor.is_opaque() {
+    if !kind.descriptor.is_json() {
         return proto_json::encode(kind.descriptor.message, spec);
     }
     serde_json::from_slice(spec).map_err(|error| decode_error(kind, &error))
@@ -30,7 +30,7 @@ pub(crate) fn read(
     strictness: Strictness,
     ignored_keys: &[&str],
 ) -> Result<Bytes, Violations> {
-    if kind.descriptor.is_opaque() {
+    if kind.descriptor.is_json() {
         return match node {
             DocumentNode::Map(_) => Ok(node.to_json().to_string().into()),
             other => Err(single_violation(format!(
@@ -46,11 +46,11 @@ pub(crate) fn read(
         .map_err(|error| decode_error(kind, &error))
 }
 
-/// Checks that the bytes are a JSON object, as required for the spec of an opaque kind.
+/// Checks that the bytes are a JSON object, as required for the spec of a JSON kind.
 ///
 /// # Errors
 /// Returns the parser's error.
-pub(super) fn check_opaque(spec: &[u8]) -> Result<(), serde_json::Error> {
+pub(super) fn check_json(spec: &[u8]) -> Result<(), serde_json::Error> {
     serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(spec).map(drop)
 }
 

@@ -25,7 +25,7 @@ const METADATA_KEYS: [&str; 8] = [
     "status",
 ];
 
-/// Field that holds the spec of opaque kinds. Other kinds have their spec fields at the top level.
+/// Field that holds the spec of JSON kinds. Other kinds have their spec fields at the top level.
 const SPEC_KEY: &str = "spec";
 
 /// Parses a file as the CLI does: strictly, with mesh `default` for documents that omit it.
@@ -82,7 +82,7 @@ pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
             metadata::string_object(&resource.labels),
         );
     }
-    if kind.descriptor.is_opaque() {
+    if kind.descriptor.is_json() {
         map.insert(SPEC_KEY.to_owned(), Value::Object(fields));
     } else {
         map.extend(fields);
@@ -147,7 +147,7 @@ pub(crate) fn read(
         &mut violations,
     );
 
-    let spec_result = if kind.descriptor.is_opaque() {
+    let spec_result = if kind.descriptor.is_json() {
         let keys = entries.iter().map(|(key, _)| &**key);
         for key in keys.filter(|key| !METADATA_KEYS.contains(key) && *key != SPEC_KEY) {
             let reason = format!("unknown field: {type_name} fields belong under {SPEC_KEY}");

@@ -172,7 +172,7 @@ fn origin_zone_and_display_name_are_immutable() {
 }
 
 #[test]
-fn opaque_kind_written_in_zone_requires_origin_label() {
+fn json_kind_written_in_zone_requires_origin_label() {
     let kind = &registry::by_name("MeshTimeout").unwrap().descriptor;
     let key = ResourceKey::new("MeshTimeout", "default", "x");
     let zone = labels([("kuma.io/origin", "zone")]);

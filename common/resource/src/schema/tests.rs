@@ -30,7 +30,7 @@ fn sample(schema: &Value) -> Value {
 
 #[test]
 fn decoder_accepts_every_field_of_every_schema() {
-    for kind in KINDS.iter().filter(|kind| !kind.descriptor.is_opaque()) {
+    for kind in KINDS.iter().filter(|kind| !kind.descriptor.is_json()) {
         let sample = sample(&spec(kind, SchemaDialect::JsonSchema));
         assert_ne!(sample, json!({}), "{}", kind.descriptor.name);
         let decoded = proto_json::decode(kind.descriptor.message, &sample, Strictness::Strict);

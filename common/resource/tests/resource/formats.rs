@@ -15,8 +15,8 @@ use torii_resource::{ParsedResource, Resource, Revision, Scope, Stamp};
 
 use crate::shared;
 
-fn is_opaque(kind: &str) -> bool {
-    registry::by_name(kind).unwrap().descriptor.is_opaque()
+fn is_json(kind: &str) -> bool {
+    registry::by_name(kind).unwrap().descriptor.is_json()
 }
 
 /// Returns a resource of the given kind with a non-trivial spec.
@@ -48,7 +48,7 @@ fn example(kind: &str) -> Resource {
             "advertisedPort": 443}, "availableServices": [{"tags": {"kuma.io/service": "web", "b": "1", "a": "2"},
             "instances": 3, "mesh": "m1"}, {"tags": {"kuma.io/service": "ext"}, "mesh": "m1", "externalService": true}]})
         }
-        opaque if is_opaque(opaque) => {
+        kind if is_json(kind) => {
             json!({"spec": {"targetRef": {"kind": "Mesh"}, "b": [1.0, 2, null], "a": {"on": true, "at": 1e-7}}})
         }
         policy => shared::policies::example(policy),
@@ -64,7 +64,7 @@ fn example(kind: &str) -> Resource {
         .as_object_mut()
         .unwrap()
         .extend(spec.as_object().unwrap().clone());
-    if kind == "Secret" || is_opaque(kind) && !mesh.is_empty() {
+    if kind == "Secret" || is_json(kind) && !mesh.is_empty() {
         // On Kubernetes, these kinds store their mesh in this label.
         document["labels"]["kuma.io/mesh"] = Value::from(mesh);
     }
@@ -164,7 +164,7 @@ fn every_kind_round_trips_through_kds_with_creation_stamp() {
 
         // Newer Kuma versions send JSON with an empty type URL.
         let mut json = torii_resource::format::spec::decode_fields(kind, &resource.spec).unwrap();
-        if !kind.descriptor.is_opaque() {
+        if !kind.descriptor.is_json() {
             json.insert("fieldOfTomorrow".to_owned(), Value::from(1));
         }
         body.spec = Some(prost_types::Any {
@@ -221,7 +221,7 @@ fn default_mesh_encoding_matches_kuma() {
 }
 
 #[test]
-fn opaque_policy_encoding_matches_kuma_and_preserves_spec() {
+fn json_policy_encoding_matches_kuma_and_preserves_spec() {
     // kds §1.5
     const HEX: &str = "0a7b0a1a6d792d706f6c6963792d37327834347a3638387a627866377766120764656661756c7432210a146b756d612e696f2f\
                        646973706c61792d6e616d6512096d792d706f6c69637932170a0c6b756d612e696f2f6d657368120764656661756c743218\
@@ -260,7 +260,7 @@ fn opaque_policy_encoding_matches_kuma_and_preserves_spec() {
 }
 
 #[test]
-fn opaque_kind_warns_that_it_has_no_effect() {
+fn json_kind_warns_that_it_has_no_effect() {
     let text = "type: MeshRetry\nname: r\nmesh: default\nspec: {to: []}\n";
     let documents = from_text(text, "x", &ReadOptions::default()).unwrap();
     let warnings: Vec<_> = documents[0].warnings.iter().collect();

@@ -81,7 +81,7 @@ impl ConvertedObject {
         labels.insert(CLUSTER_LABEL.to_owned(), origin.cluster.clone().into());
         // References name this namespace, not Kuma's. The control plane labels the objects of other
         // namespaces itself.
-        if kind.is_opaque() && kind.scope == Scope::Mesh && meta["namespace"] == origin.namespace {
+        if kind.is_json() && kind.scope == Scope::Mesh && meta["namespace"] == origin.namespace {
             labels.insert(label::NAMESPACE.to_owned(), meta["namespace"].clone());
             labels.insert(label::ENV.to_owned(), ENV_KUBERNETES.into());
         }

@@ -200,7 +200,7 @@ fn every_policy_kind_is_rendered_or_reported_at_its_attachment_points() {
 
 #[test]
 fn every_opaque_policy_kind_is_reported() {
-    for kind in KINDS.iter().filter(|kind| kind.is_opaque_policy()) {
+    for kind in KINDS.iter().filter(|kind| kind.is_target_ref_policy()) {
         let policy = Resource {
             key: ResourceKey::new(kind.descriptor.name, "default", "one"),
             labels: [].into(),

@@ -105,8 +105,8 @@ impl Entry {
 
     /// Returns `true` if resources of this kind affect proxy configuration.
     fn is_servable(&self) -> bool {
-        registry::by_name(self.kind.name).is_some_and(KindEntry::is_opaque_policy)
-            || self.kind.scope == Scope::Mesh && !self.kind.is_opaque() && !self.is_secret()
+        registry::by_name(self.kind.name).is_some_and(KindEntry::is_target_ref_policy)
+            || self.kind.scope == Scope::Mesh && !self.kind.is_json() && !self.is_secret()
     }
 
     /// Returns `true` if the last reported `Served` condition was true.

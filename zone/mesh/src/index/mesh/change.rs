@@ -28,7 +28,7 @@ impl MeshIndex {
         affected: &mut AffectedProxies,
     ) -> Option<Result<(), String>> {
         if let Some(kind) = registry::by_name(key.kind.as_str())
-            && kind.is_opaque_policy()
+            && kind.is_target_ref_policy()
         {
             return Some(self.put_target_ref_policy(kind, key, (resource, last_known_good)));
         }
