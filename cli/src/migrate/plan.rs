@@ -206,6 +206,7 @@ impl<'a> ImportPlan<'a> {
 
     fn report_warnings(&mut self, warnings: &BTreeSet<String>) {
         let keys = self.resources.iter().map(ImportedResource::key);
+        let keys = keys.chain(self.stored.keys());
         let keys: BTreeMap<_, _> = keys.map(|key| (key.to_string(), key)).collect();
         let no_resource = ResourceKey::new("", "", "");
         for warning in warnings {

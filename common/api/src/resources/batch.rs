@@ -132,8 +132,10 @@ fn default_permission_warnings(
         }
         WriteOp::Delete(_) => Vec::new(),
     });
+    let written: BTreeSet<_> = intents.iter().map(WriteIntent::key).collect();
     let removed = superseded.filter(|(key, spec)| {
         key.kind.as_str() == TrafficPermission::DESCRIPTOR.name
+            && !written.contains(key)
             && view
                 .get(key)
                 .is_some_and(|stored| defaults::is_unmodified(stored, spec))
