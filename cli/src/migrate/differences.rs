@@ -19,6 +19,7 @@ use super::{items, text};
 struct MeshFacts<'a> {
     kinds: BTreeSet<&'a str>,
     listener_protocols: BTreeSet<&'a str>,
+    has_mtls: bool,
     uses_egress: bool,
     /// Number of MeshHTTPRoutes with rules for gateways.
     gateway_routes: usize,
@@ -102,6 +103,7 @@ fn collect_facts(documents: &[KumaDocument]) -> BTreeMap<&str, MeshFacts<'_>> {
         let mesh = if kind == "Mesh" { &key.name } else { &key.mesh };
         let facts = meshes.entry(mesh.as_str()).or_default();
         facts.kinds.insert(kind);
+        facts.has_mtls |= !text(&spec["mtls"]["enabledBackend"]).is_empty();
         facts.uses_egress |= spec["routing"]["zoneEgress"] == true;
         let listeners = items(&spec["conf"]["listeners"]).iter();
         (facts.listener_protocols).extend(listeners.map(|listener| text(&listener["protocol"])));

@@ -32,7 +32,7 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["Mesh"],
-        |it| it.spec["mtls"]["enabledBackend"].is_string(),
+        |it| it.mesh.has_mtls,
         "with strict mTLS, sidecars close undeclared ports and the other addresses of their host",
     ),
     (
@@ -164,8 +164,8 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshRetry"],
-        |it| it.targets_route() && find(it.spec, "numRetries", &|retries| *retries == 0),
-        "numRetries: 0 turns off retries for the route; Kuma's gateways use the listener's policy",
+        |it| find(it.spec, "numRetries", &|retries| *retries == 0),
+        "numRetries: 0 turns off retries; in Kuma a less specific policy still applies",
     ),
     (
         &["MeshRetry"],
@@ -210,7 +210,32 @@ pub(super) const RULES: &[DifferenceRule] = &[
     (
         &["MeshIdentity", "MeshTrust"],
         |_| true,
-        "is stored and sent to Kuma zones, but Torii zones do not implement it and use the Mesh's mtls",
+        "is stored and sent to Kuma zones, but not implemented: a Torii sidecar that a MeshIdentity selects denies all clients",
+    ),
+    (
+        &["MeshTLS", "MeshTrafficPermission"],
+        |it| !it.mesh.has_mtls,
+        "the mesh has no mTLS, so a sidecar that must deny some clients denies all; Kuma ignores the policy",
+    ),
+    (
+        &["MeshFaultInjection", "MeshRateLimit", "MeshTimeout"],
+        |it| has(it.spec, "sni"),
+        "matches on sni are not applied",
+    ),
+    (
+        &["MeshRetry"],
+        |it| {
+            has(it.spec, "retriableResponseHeaders")
+                || find(it.spec, "retryOn", &|list| {
+                    items(list).contains(&"Canceled".into())
+                })
+        },
+        "retriableResponseHeaders and the gRPC status Canceled cause retries; Kuma ignores them",
+    ),
+    (
+        &["MeshLoadBalancingStrategy"],
+        |it| has(it.spec, "affinityTags"),
+        "affinityTags match only tags; Kuma falls back to the labels of Dataplanes",
     ),
     (
         &["MeshProxyPatch", "ProxyTemplate"],
