@@ -17,18 +17,19 @@ The field tables give names and types. For meaning, defaults and validation rule
 [Gateways and routes](../concepts/gateways-and-routes.md), [Policies](../concepts/policies.md) and the Kuma specification of
 [resources](../kuma-spec/resources.md#2-schemas) and [policies](../kuma-spec/policies.md).
 
-## Interpreted kinds
+## Kinds with top-level fields
 
-Torii validates these kinds and acts on them. Their fields are at the top level of the document, next to `type` and `name`.
+The fields of these kinds are at the top level of the document, next to `type` and `name`.
 For features that Torii does not implement, see [Differences from Kuma](differences-from-kuma.md).";
 
-const OPAQUE_KINDS: &str = "\
-## Stored kinds
+const JSON_KINDS: &str = "\
+## Kinds with a spec
 
-Torii stores these kinds and syncs them with Kuma control planes, but they have no effect on Torii's proxies. Their fields are
-under `spec`, and Torii validates only the structure. The [targetRef specification](../kuma-spec/targetref.md) describes them.
+These are Kuma's [targetRef policies](../concepts/targetref-policies.md) and [services](../concepts/mesh-services.md). Their fields are
+under `spec`, and the [OpenAPI document](rest-api.md) and the CRDs describe them. Torii only stores and syncs MeshIdentity, MeshTrust
+and Workload.
 
-KubernetesService is the exception. `torii-kube` writes it, it stays in its zone, and sidecars
+KubernetesService is not a Kuma kind. `torii-kube` writes it, it stays in its zone, and sidecars
 [route its addresses](../concepts/kubernetes-addresses.md) through the mesh.";
 
 const FIELDS: &str = "\
@@ -39,19 +40,19 @@ In a path, `[]` stands for each element of a list and `*` for each value of a ma
 
 #[test]
 fn page_is_up_to_date() {
-    let (opaque, interpreted): (Vec<_>, Vec<_>) = KINDS
+    let (json, protobuf): (Vec<_>, Vec<_>) = KINDS
         .iter()
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.access != Access::Internal)
         .partition(|kind| kind.is_json());
     let mut blocks = vec![
         INTRODUCTION.to_owned(),
-        overview(&interpreted),
-        OPAQUE_KINDS.to_owned(),
-        overview(&opaque),
+        overview(&protobuf),
+        JSON_KINDS.to_owned(),
+        overview(&json),
         FIELDS.to_owned(),
     ];
-    for kind in interpreted {
+    for kind in protobuf {
         let message = torii_proto::descriptor::kuma().get_message_by_name(kind.message);
         blocks.push(format!("### {}", kind.name));
         let rows = rows("", &message.unwrap());

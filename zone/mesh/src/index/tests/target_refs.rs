@@ -61,7 +61,7 @@ fn policy_count(index: &Index, name: &str) -> usize {
         mesh: "default".to_owned(),
         name: name.to_owned(),
     };
-    index.sidecar_view(&id).unwrap().matched.iter().count()
+    index.sidecar(&id).unwrap().matched.iter().count()
 }
 
 #[test]
