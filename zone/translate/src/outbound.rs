@@ -91,11 +91,9 @@ impl<'a> OutboundResolver<'a> {
 
     /// Returns the protocol of the outbound's listener.
     pub fn protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
-        if target.tcp_only {
-            Protocol::Tcp
-        } else {
-            self.upstream_protocol(target)
-        }
+        target
+            .protocol
+            .unwrap_or_else(|| self.upstream_protocol(target))
     }
 
     /// Returns the common protocol of all destinations, or TCP if any is unknown.

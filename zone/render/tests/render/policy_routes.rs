@@ -23,7 +23,8 @@ conf: {listeners: [{port: 80, protocol: HTTP, tags: {l: any}}, {port: 80, protoc
 type: Dataplane
 name: apps
 networking: {address: 10.0.0.2, inbound: [{port: 1, tags: {kuma.io/service: blue, kuma.io/protocol: http}},
-  {port: 2, tags: {kuma.io/service: green, kuma.io/protocol: http}}, {port: 3, tags: {kuma.io/service: cache}}]}
+  {port: 2, tags: {kuma.io/service: green, kuma.io/protocol: http}}, {port: 3, tags: {kuma.io/service: cache}},
+  {port: 4, tags: {kuma.io/service: rpc, kuma.io/protocol: grpc}}]}
 ---
 type: Dataplane
 name: web
@@ -344,4 +345,19 @@ fn sidecar_prefers_http_route_and_skips_rules_without_http_backends() {
     ] {
         assert_reported(&notes, expected);
     }
+}
+
+#[test]
+fn sidecar_keeps_http_rules_whose_backends_use_another_http_version() {
+    let route = http(("r", SIDECARS, TO_BLUE), &[rule("/a", &backend("rpc"))]);
+    assert_eq!(outbounds(&[&route]).0[0], "http rpc blue");
+}
+
+#[test]
+fn sidecar_rule_whose_labels_select_nothing_goes_to_called_service() {
+    let by_labels = "backendRefs: [{kind: MeshService, labels: {a: b}, port: 80}]";
+    let rules = [rule("/a/b", by_labels), rule("/a", &backend("green"))];
+    let (targets, notes) = outbounds(&[&http(("r", SIDECARS, TO_BLUE), &rules)]);
+    assert_eq!(targets[0], "http blue green blue");
+    assert_reported(&notes, "no MeshService has these labels");
 }

@@ -1,6 +1,7 @@
 //! Translates a merged rule of MeshHTTPRoutes into the rules of an outbound.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use torii_ir::{
     HostRewrite, HttpMatch, OutboundHostRewrite, OutboundPathRewrite, OutboundRule, PathMatch,
@@ -43,7 +44,10 @@ pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, Outb
     let filters = &merged.filters;
     let matches = merged.matches().iter().enumerate();
     matches.flat_map(move |(index, criteria)| {
-        let matcher = HttpMatch::from(criteria);
+        let mut matcher = HttpMatch::from(criteria);
+        // On a sidecar, Kuma uses only the first condition on each header.
+        let mut names = BTreeSet::new();
+        (matcher.headers).retain(|header| names.insert(header.name.clone()));
         let paths = paths(&matcher.path, filters.path.as_ref()).into_iter();
         paths.map(move |(path, path_rewrite)| {
             let redirect = filters.redirect.as_ref();

@@ -49,10 +49,9 @@ impl<'a> OutboundRoutes<'a, '_> {
         if http_routes.is_empty() && tcp_routes.is_empty() {
             return OutboundTarget::resolve(traffic_route, outbound, report);
         }
-        let is_http = match outbound.pod {
-            Some(pod) => Some(pod.protocol.is_http()),
-            None => self.is_http(outbound.tags),
-        };
+        let protocol = outbound.pod.map(|pod| pod.protocol);
+        let protocol = protocol.or_else(|| self.protocol(outbound.tags));
+        let is_http = protocol.map(Protocol::is_http);
         let destination = self.upstreams.destination(outbound.tags);
         let mut http = matched.to_layers(MeshHTTPRoute::DESCRIPTOR.name, destination, &[]);
         let tcp = matched.to_layers(MeshTCPRoute::DESCRIPTOR.name, destination, &[]);
@@ -69,7 +68,11 @@ impl<'a> OutboundRoutes<'a, '_> {
         let replacement =
             applied.or_else(|| same_protocol.iter().rfind(|route| has_service(route)));
         let mut target = if !http.is_empty() {
-            self.http_target(&http, report)
+            // The backends may use different versions of HTTP, which have only TCP in common.
+            OutboundTarget {
+                protocol: protocol.or(Some(Protocol::Http)),
+                ..self.http_target(&http, report)
+            }
         } else if let Some(layer) = tcp.last() {
             self.tcp_target(*layer, report)
         } else if replacement.is_some() {
@@ -84,16 +87,16 @@ impl<'a> OutboundRoutes<'a, '_> {
         Some(target)
     }
 
-    /// Returns whether a destination serves HTTP, or `None` if it never had an endpoint.
-    fn is_http(&self, destination: &Tags) -> Option<bool> {
+    /// Returns the protocol of a destination, or `None` if it never had an endpoint.
+    fn protocol(&self, destination: &Tags) -> Option<Protocol> {
         if destination.contains_key(MESH) {
-            return Some(false);
+            return Some(Protocol::Tcp);
         }
         if let Some(port) = self.upstreams.catalog.get(name::service(destination)?) {
-            return Some(port.protocol.is_http());
+            return Some(port.protocol);
         }
         let protocols = ServiceInfo::lookup(self.upstreams, destination).protocols(destination);
-        (!protocols.is_empty()).then(|| Protocol::common(protocols).is_some_and(Protocol::is_http))
+        (!protocols.is_empty()).then(|| Protocol::common(protocols).unwrap_or(Protocol::Tcp))
     }
 
     fn http_target(&self, layers: &[Layer<'a>], report: &mut Diagnostics) -> OutboundTarget<'a> {
@@ -122,7 +125,9 @@ impl<'a> OutboundRoutes<'a, '_> {
                 destinations.extend(backends.filter_map(&mut usable));
                 let all = merged.filters.mirrors.iter();
                 mirrors.extend(all.filter_map(|(mirror, share)| Some((usable(mirror)?, *share))));
-                if merged.backends.is_empty() {
+                // Kuma ignores labels that select nothing, as if the rule had no such backend.
+                let mut all = merged.backends.iter();
+                if all.all(|backend| backend.has_labels && backend.destination.is_err()) {
                     destinations.clone_from(&target.default_destinations);
                 } else if destinations.is_empty() {
                     continue;
@@ -156,7 +161,7 @@ impl<'a> OutboundRoutes<'a, '_> {
             Err(cause) => (Category::Endpoints, cause.clone()),
             Ok(tags) => {
                 let service = name::service(tags).unwrap_or_default();
-                let problem = match self.is_http(tags) {
+                let problem = match self.protocol(tags).map(Protocol::is_http) {
                     Some(false) => (Category::Configuration, NOT_HTTP),
                     None => (Category::Endpoints, "has no instances"),
                     Some(true) => return Some(weighted_destination(tags.clone(), backend.weight)),
@@ -165,8 +170,7 @@ impl<'a> OutboundRoutes<'a, '_> {
                 (problem.0, format!("service '{service}' {}", problem.1))
             }
         };
-        let reason =
-            format!("{cause}; the backend is skipped, as is a rule without other backends");
+        let reason = format!("{cause}; the backend is skipped");
         backend.report(category, &self.outbound.listener_name(), reason, report);
         None
     }
@@ -182,9 +186,7 @@ impl<'a> OutboundRoutes<'a, '_> {
             match &backend.destination {
                 Ok(tags) => destinations.push(weighted_destination(tags.clone(), backend.weight)),
                 Err(cause) => {
-                    let reason = format!(
-                        "{cause}; the backend is skipped, as is a rule without other backends"
-                    );
+                    let reason = format!("{cause}; the backend is skipped");
                     backend.report(Category::Endpoints, &listener, reason, report);
                 }
             }
@@ -198,7 +200,7 @@ impl<'a> OutboundRoutes<'a, '_> {
             report.error(location, field, NO_WEIGHT);
         }
         let mut target = OutboundTarget::direct(self.outbound);
-        target.tcp_only = true;
+        target.protocol = Some(Protocol::Tcp);
         if !destinations.is_empty() {
             target.route = Some(&layer.policy.key);
             target.default_destinations = destinations;

@@ -35,8 +35,9 @@ pub struct OutboundTarget<'a> {
     pub default_destinations: Vec<WeightedDestination>,
     /// Load balancing policy. `None` means round robin.
     pub balancer: Option<Balancer>,
-    /// Whether a MeshTCPRoute applies, so that even HTTP destinations are proxied as TCP.
-    pub tcp_only: bool,
+    /// The listener's protocol if a MeshHTTPRoute or MeshTCPRoute sets it. Otherwise it follows from
+    /// the destinations.
+    pub protocol: Option<Protocol>,
     /// Services that are not destinations, but whose protocols decided which rules apply.
     pub consulted: Vec<String>,
 }
@@ -86,7 +87,7 @@ impl<'a> OutboundTarget<'a> {
             rules: Vec::new(),
             default_destinations: vec![weighted_destination(outbound.tags.clone(), 1)],
             balancer: None,
-            tcp_only: false,
+            protocol: None,
             consulted: Vec::new(),
         }
     }
@@ -145,7 +146,7 @@ impl<'a> OutboundTarget<'a> {
                 .load_balancer
                 .as_ref()
                 .and_then(load_balancer::translate),
-            tcp_only: false,
+            protocol: None,
             consulted: Vec::new(),
         })
     }

@@ -19,6 +19,8 @@ pub(crate) struct RouteBackend {
     pub(crate) destination: Result<Tags, String>,
     /// Whether it refers to a stored service rather than to a service tag.
     pub(crate) is_resource: bool,
+    /// Whether it selects the service by labels.
+    pub(crate) has_labels: bool,
     pub(crate) weight: u32,
 }
 
@@ -34,6 +36,7 @@ impl RouteBackend {
             position,
             destination: upstreams.resolve(reference, policy),
             is_resource: reference.is_resource(),
+            has_labels: !reference.target.labels.is_empty(),
             weight: reference.weight,
         }
     }

@@ -282,7 +282,7 @@ impl<'a> OutboundParams<'a> {
         rendered.services = services.map(Arc::from).collect();
         let protocol = self.resolver.protocol(&target);
         // Even behind a TCP listener, because other outbounds may share the clusters.
-        let http = self.resolver.upstream_protocol(&target).is_http();
+        let http = protocol.is_http() || self.resolver.upstream_protocol(&target).is_http();
         let mut external = false;
         for weighted in target.destinations() {
             let Some((upstream, info)) = self.resolver.destination_info(weighted) else {
