@@ -18,7 +18,7 @@ use std::time::Instant;
 use torii_bench::pods;
 use torii_bench::results::Results;
 use torii_bench::sidecars::Sidecars;
-use torii_bench::zone::{Outcome, SidecarZone, env_number};
+use torii_bench::zone::{BenchResult, SidecarZone, env_number};
 use torii_testing::proc_stats::{cpu_seconds, resident_mib};
 
 /// Third octet of the loopback addresses, chosen so as not to conflict with a running demo.
@@ -26,7 +26,7 @@ const NET: u8 = 73;
 /// Number of Services in the first measurement.
 const BASELINE_SERVICES: usize = 100;
 const MAX_RATIO: f64 = 2.0;
-fn main() -> Outcome<()> {
+fn main() -> BenchResult<()> {
     // `cargo test --benches` and `cargo bench -- --list` must not start a run.
     if std::env::args().any(|argument| argument == "--list" || argument == "--test") {
         return Ok(());
@@ -40,7 +40,7 @@ fn main() -> Outcome<()> {
         .block_on(run())
 }
 
-async fn run() -> Outcome<()> {
+async fn run() -> BenchResult<()> {
     let workloads = env_number("TORII_BENCH_WORKLOADS", 20).clamp(1, BASELINE_SERVICES);
     let proxies = env_number("TORII_BENCH_PROXIES", 200);
     let zone = SidecarZone::start(NET, workloads, proxies).await?;
@@ -65,7 +65,7 @@ async fn run() -> Outcome<()> {
 
 /// Creates the Services with the `missing` numbers and connects the sidecars. Then adds `changes`
 /// Services one at a time, and returns the zone's CPU seconds for each.
-async fn measure(zone: &SidecarZone, missing: Range<usize>, changes: usize) -> Outcome<f64> {
+async fn measure(zone: &SidecarZone, missing: Range<usize>, changes: usize) -> BenchResult<f64> {
     let existing = missing.end;
     zone.write(missing.flat_map(pods::service).collect())
         .await?;

@@ -23,7 +23,7 @@ use torii_render::{DNS_TABLE_ROUTE_CONFIG, TypeUrl};
 
 use crate::client::{self, PartialResource, PartialResponse, StreamObserver, Target};
 use crate::pods;
-use crate::zone::{Outcome, TIMEOUT, ZONE};
+use crate::zone::{BenchResult, TIMEOUT, ZONE};
 
 /// The type and name of each resource that a listener or cluster references.
 type References = Vec<(TypeUrl, String)>;
@@ -54,7 +54,7 @@ struct Sidecar {
 
 impl Sidecars {
     /// Opens one connection for each Dataplane.
-    pub async fn connect(playground: &Playground, names: &[String]) -> Outcome<Self> {
+    pub async fn connect(playground: &Playground, names: &[String]) -> BenchResult<Self> {
         let (shared, mut all) = (Arc::default(), Vec::new());
         let global = playground.client()?;
         for name in names {
@@ -100,7 +100,7 @@ impl Sidecars {
     }
 
     /// Waits until every sidecar has the routes for a Service's ClusterIP, and its mesh hostname.
-    pub async fn wait_for(&self, service: usize) -> Outcome<()> {
+    pub async fn wait_for(&self, service: usize) -> BenchResult<()> {
         let route = format!("outbound:{}:80:*", pods::cluster_ip(service));
         let hostname = format!("\"{}.mesh", pods::service_tag(service));
         let sidecars = || self.all.iter().map(|(sidecar, _)| sidecar);

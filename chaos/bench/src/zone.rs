@@ -17,7 +17,7 @@ const IDLE_CPU_SHARE: f64 = 0.03;
 /// Timeout for every wait. An unoptimized zone takes minutes to configure the sidecars.
 pub const TIMEOUT: Duration = Duration::from_secs(1800);
 
-pub type Outcome<T> = Result<T, Box<dyn Error>>;
+pub type BenchResult<T> = Result<T, Box<dyn Error>>;
 
 /// The zone under test.
 pub struct SidecarZone {
@@ -30,7 +30,7 @@ pub struct SidecarZone {
 impl SidecarZone {
     /// Starts a zone at 127.0.`net`.x, whose `proxies` sidecars are replicas of the first
     /// `workloads` Services.
-    pub async fn start(net: u8, workloads: usize, proxies: usize) -> Outcome<Self> {
+    pub async fn start(net: u8, workloads: usize, proxies: usize) -> BenchResult<Self> {
         let binary = torii_testing::torii_binary();
         let options = PlaygroundOptions::new(&binary).nodes(1).zones(&[ZONE]);
         let mut options = options.without_gateways();
@@ -50,7 +50,7 @@ impl SidecarZone {
         Ok(zone)
     }
 
-    pub async fn write(&self, documents: Vec<String>) -> Outcome<()> {
+    pub async fn write(&self, documents: Vec<String>) -> BenchResult<()> {
         let client = self.playground.zone_client(ZONE)?;
         for batch in documents.chunks(BATCH_SIZE) {
             client
@@ -61,7 +61,7 @@ impl SidecarZone {
     }
 
     /// Waits until the zone is idle, and returns the share of a core that it then uses.
-    pub async fn wait_until_idle(&self) -> Outcome<f64> {
+    pub async fn wait_until_idle(&self) -> BenchResult<f64> {
         let started = Instant::now();
         while started.elapsed() < TIMEOUT {
             let before = cpu_seconds(self.pid)?;

@@ -14,7 +14,7 @@ use crate::DEADLINE;
 use crate::examples::runner::{ExampleRunner, find_files, repository_root};
 
 /// Pages that start their own control planes.
-const TUTORIALS: [&str; 3] = [
+pub(crate) const TUTORIALS: [&str; 3] = [
     "README.md",
     "docs/tutorials/quickstart.md",
     "docs/tutorials/multi-zone-gateway.md",

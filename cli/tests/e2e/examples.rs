@@ -59,8 +59,9 @@ fn every_example_is_used_by_a_test() {
         .iter()
         .map(|file| std::fs::read_to_string(file).unwrap())
         .collect();
-    // The commands in the top-level README are also run by a test.
-    let readme = std::fs::read_to_string(root.join("README.md")).unwrap();
+    // The commands in the top-level README and the tutorials are also run by a test.
+    let pages = crate::docs::TUTORIALS.map(|page| std::fs::read_to_string(root.join(page)));
+    let pages = pages.map(Result::unwrap).concat();
     for entry in std::fs::read_dir(root.join("deploy/examples")).unwrap() {
         let entry = entry.unwrap();
         if !entry.path().is_dir() {
@@ -71,7 +72,7 @@ fn every_example_is_used_by_a_test() {
         let short = name.strip_prefix("policy-").unwrap_or(&name);
         let is_used = tests.contains(&format!("\"{short}\""))
             || tests.contains(&format!("deploy/examples/{name}"))
-            || readme.contains(&format!("deploy/examples/{name}/"));
+            || pages.contains(&format!("deploy/examples/{name}"));
         assert!(is_used, "no test uses deploy/examples/{name}");
     }
 }

@@ -14,14 +14,10 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::LoadBalancer;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::{LbType, RoundRobin};
 use torii_proto::kuma::mesh::v1alpha1::{self as kuma, Selector};
 
-use crate::json_kind::JsonKind as _;
 use crate::kind::Kind;
-use crate::kinds::{
-    CircuitBreaker, Mesh, MeshTrafficPermission, Retry, Timeout, TrafficPermission, TrafficRoute,
-};
+use crate::kinds::{CircuitBreaker, Mesh, Retry, Timeout, TrafficPermission, TrafficRoute};
 use crate::labels::Labels;
 use crate::meta::{Resource, ResourceKey, Revision, label};
-use crate::registry;
 use crate::tags::{ANY, SERVICE, Tags};
 
 /// Timeouts used when no policy sets any. A lost handshake packet is retransmitted after one
@@ -107,29 +103,31 @@ pub fn superseded_policies(
     stored: Option<&Resource>,
 ) -> Vec<(ResourceKey, Bytes)> {
     let kind = key.kind.as_str();
-    let (mesh, has_permissions) = if kind == Mesh::DESCRIPTOR.name {
-        let services = kuma::Mesh::decode(spec).unwrap_or_default().mesh_services;
-        if services.is_none_or(|services| services.mode == 0) {
-            return Vec::new();
+    let (route, permission) = (
+        TrafficRoute::DESCRIPTOR.name,
+        TrafficPermission::DESCRIPTOR.name,
+    );
+    let (mesh, kinds): (_, &[&str]) = match kind {
+        "Mesh" => {
+            let services = kuma::Mesh::decode(spec).unwrap_or_default().mesh_services;
+            let mtls = stored.and_then(|mesh| mesh.decode::<Mesh>().ok()?.mtls);
+            if services.is_none_or(|services| services.mode == 0) {
+                return Vec::new();
+            } else if mtls.is_some_and(|mtls| !mtls.enabled_backend.is_empty()) {
+                // Running traffic may depend on the default permission.
+                (&key.name, &[route])
+            } else {
+                (&key.name, &[route, permission])
+            }
         }
-        // With mTLS, running traffic may depend on the default permission.
-        let mtls = stored.and_then(|mesh| mesh.decode::<Mesh>().ok()?.mtls);
-        (
-            &key.name,
-            mtls.is_none_or(|mtls| mtls.enabled_backend.is_empty()),
-        )
-    } else if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json())
-        && labels.get(label::EFFECT) != Some("shadow")
-    {
-        (&key.mesh, kind == MeshTrafficPermission::DESCRIPTOR.name)
-    } else {
-        return Vec::new();
+        "MeshExternalService" | "MeshMultiZoneService" => (&key.mesh, &[route]),
+        "MeshTrafficPermission" if labels.get(label::EFFECT) != Some("shadow") => {
+            (&key.mesh, &[permission])
+        }
+        _ => return Vec::new(),
     };
     let mut policies = default_policies(mesh, &[]);
-    policies.retain(|(key, _)| match key.kind.as_str() {
-        kind if kind == TrafficPermission::DESCRIPTOR.name => has_permissions,
-        kind => kind == TrafficRoute::DESCRIPTOR.name,
-    });
+    policies.retain(|(key, _)| kinds.contains(&key.kind.as_str()));
     policies
 }
 

@@ -57,8 +57,7 @@ impl Encoder {
         let snapshot = FullSnapshot {
             checkpoint: checkpoint(cluster_id, view.epoch(), view.revision()),
             types: state.types.clone(),
-            // Not needed for a Torii zone, which does its own fencing and where the JSON kinds
-            // have no effect.
+            // Not needed for a Torii zone, which does its own fencing.
             complete: (!variant.is_torii()).then(|| Arc::new(authoritative_kinds(&view))),
         };
         (view, snapshot)

@@ -16,9 +16,9 @@ mod route_change;
 use std::path::Path;
 
 use torii_bench::results::{Results, quantile};
-use torii_bench::zone::{Outcome, env_number};
+use torii_bench::zone::{BenchResult, env_number};
 
-fn main() -> Outcome<()> {
+fn main() -> BenchResult<()> {
     // `cargo test --benches` and `cargo bench -- --list` must not start a run.
     if std::env::args().any(|argument| argument == "--list" || argument == "--test") {
         return Ok(());

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use torii_bench::pods;
 use torii_bench::results::Results;
 use torii_bench::sidecars::Sidecars;
-use torii_bench::zone::{Outcome, SidecarZone, TIMEOUT, env_number};
+use torii_bench::zone::{BenchResult, SidecarZone, TIMEOUT, env_number};
 use torii_local::wait_until;
 use torii_testing::proc_stats::cpu_seconds;
 
@@ -19,7 +19,7 @@ use crate::median;
 const NET: u8 = 74;
 const REPLICAS: usize = 10;
 
-pub(crate) async fn measure(rounds: usize, results: &mut Results) -> Outcome<()> {
+pub(crate) async fn measure(rounds: usize, results: &mut Results) -> BenchResult<()> {
     let services = env_number("TORII_BENCH_PROXIES", 1_000)
         .div_ceil(REPLICAS)
         .max(2);

@@ -8,7 +8,7 @@ use tokio::runtime::Runtime;
 
 use torii_bench::probe::{BenchResponse, Probe};
 use torii_bench::results::{Results, millis};
-use torii_bench::zone::{Outcome, ZONE, env_number};
+use torii_bench::zone::{BenchResult, ZONE, env_number};
 use torii_local::{Playground, PlaygroundOptions};
 
 use crate::median;
@@ -25,7 +25,7 @@ const APP: &str = "demo-app_kuma-demo_svc_5000";
 /// Returns a route, given its number and the value of its response header.
 type RouteFn = fn(usize, usize) -> Value;
 
-pub(crate) fn measure(runtime: &Runtime, rounds: usize, results: &mut Results) -> Outcome<()> {
+pub(crate) fn measure(runtime: &Runtime, rounds: usize, results: &mut Results) -> BenchResult<()> {
     let policies = (0..POLICIES).map(policy).collect();
     let gateways = [
         runtime.block_on(Gateway::start(http_route, policies))?,
@@ -56,7 +56,7 @@ struct Gateway {
 }
 
 impl Gateway {
-    async fn start(route: RouteFn, policies: Vec<Value>) -> Outcome<Self> {
+    async fn start(route: RouteFn, policies: Vec<Value>) -> BenchResult<Self> {
         let envoy = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
         let options = PlaygroundOptions::new(&torii_testing::torii_binary())
             .envoy(&torii_agent::find_envoy(envoy.as_deref())?)
@@ -74,7 +74,7 @@ impl Gateway {
     }
 
     /// Changes the header of route 0 from `previous` to the next number.
-    fn change(&self, runtime: &Runtime, previous: usize) -> Outcome<Duration> {
+    fn change(&self, runtime: &Runtime, previous: usize) -> BenchResult<Duration> {
         let client = self.playground.client()?;
         // Opens the connection before the clock starts.
         runtime

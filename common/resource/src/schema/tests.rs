@@ -56,7 +56,7 @@ fn assert_structural(schema: &Value) {
     let untyped = preserves || schema["x-kubernetes-int-or-string"] == true;
     assert!(schema["type"].is_string() || untyped, "{schema}");
     assert!(schema["properties"].is_null() || preserves, "{schema}");
-    for keyword in ["anyOf", "patternProperties", "required", "enum"] {
+    for keyword in ["anyOf", "oneOf", "patternProperties", "$ref"] {
         assert!(schema[keyword].is_null(), "{schema}");
     }
     let properties = schema["properties"].as_object().into_iter().flatten();

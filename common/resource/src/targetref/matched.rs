@@ -149,7 +149,9 @@ impl MatchedPolicies {
         if matches!(destination, Destination::Resource { .. }) {
             layers.sort_by_key(|layer| {
                 let (policy, target) = (layer.policy, &layer.item.target_ref);
-                let item = (target.kind, !target.section_name.is_empty());
+                let is_port =
+                    target.kind == TargetKind::MeshService && !target.section_name.is_empty();
+                let item = (target.kind, is_port);
                 (policy.specificity(), item, Reverse(&policy.identity.name))
             });
         }

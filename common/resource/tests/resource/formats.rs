@@ -135,6 +135,10 @@ fn every_kind_round_trips_through_kubernetes() {
             } else {
                 assert_eq!(object["metadata"]["name"], *name);
             }
+            // In other namespaces these kinds get a role, or are rejected.
+            if kind.descriptor.is_json() && namespace != kubernetes::SYSTEM_NAMESPACE {
+                continue;
+            }
             let document =
                 from_json(object.to_string().as_bytes(), "x", &ReadOptions::default()).unwrap();
             assert_eq!(document.format, DocumentFormat::Kubernetes);
@@ -260,8 +264,8 @@ fn json_policy_encoding_matches_kuma_and_preserves_spec() {
 }
 
 #[test]
-fn json_kind_warns_that_it_has_no_effect() {
-    let text = "type: MeshRetry\nname: r\nmesh: default\nspec: {to: []}\n";
+fn stored_only_kind_warns_that_it_has_no_effect() {
+    let text = "type: MeshIdentity\nname: r\nmesh: default\nspec: {}\n";
     let documents = from_text(text, "x", &ReadOptions::default()).unwrap();
     let warnings: Vec<_> = documents[0].warnings.iter().collect();
     assert_eq!(warnings.len(), 1);

@@ -25,7 +25,7 @@ use super::connections::{LostConnections, ReadyInstance};
 use super::desired::{GatewaySettings, ObservedInstance};
 use super::duplicates::InstancesByGateway;
 use super::gateway::GatewayPorts;
-use super::observed::{ObservedDeployment, ObservedService};
+use super::observed::{ObservedDeployment, ObservedGatewayService};
 use super::reconcile::{ReconcileInput, ReconcileState, reconcile};
 use super::spec::GatewayInstance;
 use crate::cluster::{
@@ -78,7 +78,7 @@ struct ZoneView {
 struct Reconciler {
     context: InstanceContext,
     instances: Store<GatewayInstance>,
-    services: Store<ObservedService>,
+    services: Store<ObservedGatewayService>,
     deployments: Store<ObservedDeployment>,
     zone: Receiver<ZoneView>,
     duplicates: Mutex<InstancesByGateway>,

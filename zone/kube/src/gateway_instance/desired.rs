@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Namespace, Service};
 
 use super::deployment::DeploymentInput;
 use super::gateway::{GatewayPorts, select_gateway};
-use super::observed::{ObservedDeployment, ObservedService};
+use super::observed::{ObservedDeployment, ObservedGatewayService};
 use super::service::build_service;
 use super::spec::{GatewayInstance, InstanceStatus};
 use super::status::build_status;
@@ -32,7 +32,7 @@ pub(crate) struct GatewaySettings {
 /// Observed state of an instance.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ObservedInstance {
-    pub(crate) service: Option<ObservedService>,
+    pub(crate) service: Option<ObservedGatewayService>,
     pub(crate) deployment: Option<ObservedDeployment>,
     /// Namespace and name of another instance that serves the same gateway.
     pub(crate) duplicate: Option<(String, String)>,

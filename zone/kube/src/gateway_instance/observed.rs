@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer};
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
 #[resource(inherit = Service)]
 #[serde(default)]
-pub(crate) struct ObservedService {
+pub(crate) struct ObservedGatewayService {
     #[serde(deserialize_with = "observed_metadata")]
     pub(crate) metadata: ObjectMeta,
     pub(crate) spec: ObservedClusterIps,

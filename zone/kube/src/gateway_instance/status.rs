@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::desired::{InstanceError, ObservedInstance};
 use super::gateway::GatewayPorts;
-use super::observed::{ObservedDeployment, ObservedService};
+use super::observed::{ObservedDeployment, ObservedGatewayService};
 use super::spec::{GatewayInstance, InstanceStatus, ServiceType};
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 
@@ -178,7 +178,7 @@ pub(super) fn condition<'a>(
 }
 
 /// Returns the address at which clients reach the Service, or `None` if it has none yet.
-fn service_address(service_type: ServiceType, service: &ObservedService) -> Option<String> {
+fn service_address(service_type: ServiceType, service: &ObservedGatewayService) -> Option<String> {
     if service_type == ServiceType::LoadBalancer {
         let balancer = service.status.load_balancer.as_ref()?;
         let first = balancer.ingress.as_ref()?.first()?;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::desired::{DesiredInstance, GatewaySettings, ObservedInstance, desired_state};
 use super::gateway::{GatewayPorts, select_gateway};
-use super::observed::ObservedService;
+use super::observed::ObservedGatewayService;
 use super::spec::{GatewayInstance, InstanceStatus};
 use crate::control_plane::ProxyKeys;
 use crate::proxy::ProxySettings;
@@ -497,7 +497,7 @@ fn instance_owns_only_objects_that_it_controls() {
     let owner = |change: fn(&mut Value)| {
         let mut owner = json!(default_instance().owner_reference());
         change(&mut owner);
-        let service: ObservedService =
+        let service: ObservedGatewayService =
             serde_json::from_value(json!({ "metadata": { "ownerReferences": [owner] } })).unwrap();
         default_instance().owns(kube::ResourceExt::owner_references(&service))
     };

@@ -16,7 +16,7 @@ use torii_translate::upstream::cluster::{ClusterSpec, translate};
 use torii_translate::upstream::policies::PolicySource;
 
 use crate::mesh::inbound::listener::filter;
-use crate::mesh::inbound::model::{ServedInbound, Workload};
+use crate::mesh::inbound::model::{InboundWorkload, ServedInbound};
 use crate::mesh::inbound::rules::InboundPolicies;
 use crate::mesh::inbound::{rbac, rules, security};
 use crate::mesh::ingress::listener::{name, sni_match};
@@ -64,7 +64,7 @@ pub(crate) fn build_egress_route(
         port: proxy.port,
         transparent: false,
         cluster: cluster.to_owned(),
-        workload: Workload {
+        workload: InboundWorkload {
             address: &proxy.address,
             port: proxy.port,
             protocol,

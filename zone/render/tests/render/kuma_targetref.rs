@@ -41,11 +41,10 @@ fn compare_case(dir: &Path) -> Vec<String> {
     let mut index = Index::new(if has_zone { "test-zone" } else { "" }).with_placeholders();
     let (resources, _) = parse_resources(&read("inputs.yaml"));
     index.apply(changes(&resources));
-    let id = ProxyId {
-        mesh: "default".to_owned(),
-        name: "sample-gateway".to_owned(),
-    };
-    let rendered = render_gateway(&index.view(&id).unwrap());
+    let mut proxies = resources
+        .iter()
+        .filter_map(|one| ProxyId::from_key(&one.key));
+    let rendered = render_gateway(&proxies.find_map(|id| index.view(&id)).unwrap());
     let mut found = Vec::new();
     for subject in case["look_at"].as_array().unwrap() {
         let subject = subject.as_str().unwrap();

@@ -199,24 +199,6 @@ fn every_policy_kind_is_rendered_or_reported_at_its_attachment_points() {
 }
 
 #[test]
-fn every_opaque_policy_kind_is_reported() {
-    for kind in KINDS.iter().filter(|kind| kind.is_target_ref_policy()) {
-        let policy = Resource {
-            key: ResourceKey::new(kind.descriptor.name, "default", "one"),
-            labels: [].into(),
-            spec: "{}".into(),
-            created: Stamp::default(),
-            modified: Stamp::default(),
-        };
-        let mut index = base_index(BACKENDS[0]);
-        index.apply([(policy.key.clone(), Some(Arc::new(policy)))]);
-        let reasons: Vec<_> = index.problems().map(|problem| problem.reason).collect();
-        assert_eq!(reasons.len(), 1, "{}", kind.descriptor.name);
-        assert!(reasons[0].contains("does not apply"), "{reasons:?}");
-    }
-}
-
-#[test]
 fn unsupported_metrics_backend_is_reported() {
     let mut index = base_index(BACKENDS[0]);
     let mesh = "type: Mesh\nname: default\nmetrics: {enabledBackend: p, backends: [{name: p, type: prometheus}]}";

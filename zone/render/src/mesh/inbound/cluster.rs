@@ -21,7 +21,7 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
     ExplicitHttpConfig, UpstreamProtocolOptions,
 };
 
-use crate::mesh::inbound::model::{ServedInbound, Workload};
+use crate::mesh::inbound::model::{InboundWorkload, ServedInbound};
 use crate::mesh::inbound::traffic::{apply_circuit_breaker, upstream_timeouts};
 use crate::resource::XdsResource;
 use crate::stats;
@@ -71,7 +71,7 @@ pub(crate) fn build(inbound: &ServedInbound<'_>, traffic: &InboundTraffic) -> Xd
     XdsResource::new(inbound.cluster.clone(), &cluster)
 }
 
-fn load_assignment(cluster: &str, workload: Workload<'_>) -> ClusterLoadAssignment {
+fn load_assignment(cluster: &str, workload: InboundWorkload<'_>) -> ClusterLoadAssignment {
     let endpoint = LbEndpoint {
         host_identifier: Some(HostIdentifier::Endpoint(Endpoint {
             address: Some(wire::address(workload.address, workload.port)),

@@ -65,7 +65,7 @@ pub(crate) struct ServedInbound<'a> {
     pub(crate) transparent: bool,
     /// Name of the Envoy cluster.
     pub(crate) cluster: String,
-    pub(crate) workload: Workload<'a>,
+    pub(crate) workload: InboundWorkload<'a>,
     /// Whether the upstream is an external service. If so, the Host header is rewritten to its
     /// hostname and the client's identity is not forwarded.
     pub(crate) external: bool,
@@ -77,14 +77,14 @@ pub(crate) struct ServedInbound<'a> {
 
 /// The application that an inbound forwards to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Workload<'a> {
+pub(crate) struct InboundWorkload<'a> {
     pub(crate) address: &'a str,
     pub(crate) port: u32,
     /// Unknown protocols are treated as TCP.
     pub(crate) protocol: Protocol,
 }
 
-impl Workload<'_> {
+impl InboundWorkload<'_> {
     /// Returns whether one listener can serve both. TCP is the default, so it contradicts no other
     /// protocol: a headless Service often declares none for the port of an HTTP Service.
     fn is_compatible_with(self, other: Self) -> bool {
@@ -106,8 +106,8 @@ pub(crate) fn inbounds<'a>(
         .is_some_and(|proxying| {
             proxying.redirect_port_inbound != 0 && proxying.redirect_port_outbound != 0
         });
-    let mut listeners: BTreeMap<String, (Workload<'a>, &'a str)> = BTreeMap::new();
-    let mut clusters: BTreeMap<String, Workload<'a>> = BTreeMap::new();
+    let mut listeners: BTreeMap<String, (InboundWorkload<'a>, &'a str)> = BTreeMap::new();
+    let mut clusters: BTreeMap<String, InboundWorkload<'a>> = BTreeMap::new();
     let mut served = Vec::new();
     for (index, spec) in networking.inbound.iter().enumerate() {
         if !inbound_has_listener(spec) {
@@ -179,7 +179,7 @@ fn resolve_inbound<'a>(
         port: spec.port,
         transparent,
         cluster: format!("localhost:{port}"),
-        workload: Workload {
+        workload: InboundWorkload {
             address: or_default(&spec.service_address, address),
             port,
             protocol: Protocol::parse(protocol).unwrap_or(Protocol::Tcp),
