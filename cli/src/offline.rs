@@ -17,12 +17,13 @@ use torii_explain::Observations;
 use torii_ir::{self as ir, Diagnostic, Diagnostics};
 use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_render::{
-    DEFAULT_SYSTEM_CA, DataplaneFeatures, GroupRenderer, PerProxyInput, PerProxyRenderer,
-    ProxyIdentity, Rendered, XdsSnapshot, render_egress, render_ingress, render_sidecar,
+    AgentTelemetry, DEFAULT_SYSTEM_CA, DataplaneFeatures, GroupRenderer, PerProxyInput,
+    PerProxyRenderer, ProxyIdentity, Rendered, XdsSnapshot, render_egress, render_ingress,
+    render_sidecar,
 };
 use torii_resource::Document;
 use torii_translate::Translator;
-use torii_translate::policy::telemetry::{AgentTelemetry, ProxyHost};
+use torii_translate::policy::telemetry::ProxyHost;
 
 pub use error::{FieldViolation, OfflineError};
 

@@ -7,6 +7,7 @@
 mod access;
 mod context;
 mod rule;
+mod telemetry;
 #[cfg(test)]
 mod tests;
 
@@ -253,7 +254,7 @@ fn route_outcome(
     let mut rules = target.rules.iter().filter(|_| protocol.is_http());
     let matched = rules.find(|candidate| rule::matches(&candidate.rule, request, path));
     let http = (protocol.is_http()).then(|| matched.map(std::slice::from_ref).unwrap_or_default());
-    let notes = crate::telemetry::outbound_notes(view, outbound.service, http, report);
+    let notes = telemetry::notes(view, outbound.service, http, report);
     explanation.notes.extend(notes);
     explanation.route = match matched.map(|matched| &matched.rule.source) {
         Some(source) => Some(format!("{}, {}", source.resource, source.field)),

@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 
 use torii_api_types::explain::{Explanation, GatewayRequest, GatewaySelector, RequestOutcome};
+use torii_ir::{self as ir, Diagnostics, Traffic};
 use torii_mesh::{GatewayView, Index, ProxyId};
-use torii_translate::Translator;
+use torii_translate::policy::telemetry::ProxyHost;
+use torii_translate::{Translation, Translator};
 
 use crate::gateway::evaluate;
 use crate::observations::Observations;
-use crate::telemetry;
+use crate::telemetry::{describe_log, describe_tracing};
 
 /// Error returned when a selector does not identify exactly one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,7 +90,7 @@ pub fn explain_observed(
     if let Some(chain) = reached.chain {
         explanation
             .notes
-            .extend(telemetry::gateway_notes(view, &translation, chain));
+            .extend(telemetry_notes(view, &translation, chain));
     }
     // A proxy without a usable address has no listeners.
     let mut diagnostics = observed.diagnostics.iter();
@@ -196,4 +198,33 @@ mod tests {
             );
         }
     }
+}
+
+/// Returns notes about the logs and the tracing of a gateway's filter chain.
+fn telemetry_notes(
+    view: &GatewayView,
+    translation: &Translation,
+    chain: &ir::Chain,
+) -> Vec<String> {
+    let mut report = Diagnostics::default();
+    let proxy = (translation.proxies).translate(&view.proxy, &[], ProxyHost::ASSUMED, &mut report);
+    let logs = proxy
+        .chain_logs
+        .get(&*chain.source.field)
+        .into_iter()
+        .flatten();
+    let is_http = matches!(chain.traffic, Traffic::Http { .. });
+    // Only a MeshTrace has a collector of its own.
+    let tracing = proxy
+        .tracing
+        .iter()
+        .filter(|_| is_http)
+        .filter_map(|tracing| {
+            let mut collectors = proxy.collectors.iter();
+            let collector = collectors.find(|collector| collector.cluster == tracing.cluster)?;
+            Some(describe_tracing(tracing, collector))
+        });
+    logs.map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))
+        .chain(tracing)
+        .collect()
 }

@@ -71,8 +71,8 @@ pub use route::{
 pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};
 pub use source::{ResourceRef, Source, Sourced};
 pub use telemetry::{
-    AccessLog, AdminAddress, CertificateFiles, Collector, LogCondition, LogSink, LogValue,
-    MetricsListener, SpanTag, Tracing, TracingProvider,
+    AccessLog, AdminAddress, AgentTelemetry, CertificateFiles, Collector, LogCondition, LogSink,
+    LogValue, MetricsListener, SpanTag, Tracing, TracingProvider,
 };
 pub use traffic::{BackOff, Fault, FaultInjection, RateLimit, Retry, Timeouts, TrafficPolicy};
 pub use value::{Duration, Percentage};

@@ -231,3 +231,23 @@ pub enum AdminAddress {
     /// The path of a Unix socket.
     Socket(Arc<str>),
 }
+
+/// The telemetry settings that a data plane agent reports.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AgentTelemetry {
+    /// Envoy's admin interface, if it has one.
+    pub admin: Option<AdminAddress>,
+    /// The address of the Kubernetes node.
+    pub host_ip: Option<IpAddr>,
+    /// The certificate of the metrics port.
+    pub certificate: Option<CertificateFiles>,
+}
+
+impl AgentTelemetry {
+    /// The settings of `kuma-dp` by default, which are assumed when there is no agent to ask.
+    pub const ASSUMED: Self = Self {
+        admin: Some(AdminAddress::Port(9901)),
+        host_ip: None,
+        certificate: None,
+    };
+}

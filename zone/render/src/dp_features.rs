@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use torii_translate::policy::telemetry::{AgentTelemetry, ProxyHost};
+use torii_ir::AgentTelemetry;
 
 /// The trust store of Debian and of Torii's images, which is assumed when there is no agent to ask.
 pub const DEFAULT_SYSTEM_CA: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -30,17 +30,6 @@ pub struct DataplaneFeatures {
     pub system_ca: Option<Arc<str>>,
     /// The settings for metrics and collectors.
     pub telemetry: AgentTelemetry,
-}
-
-impl DataplaneFeatures {
-    /// Returns the settings that telemetry depends on.
-    pub(crate) fn host(&self) -> ProxyHost<'_> {
-        ProxyHost {
-            log_pipe: self.log_pipe.as_deref(),
-            system_ca: self.system_ca.as_deref(),
-            agent: &self.telemetry,
-        }
-    }
 }
 
 /// How the DNS proxy of a data plane agent gets the mesh hostnames (names §1).

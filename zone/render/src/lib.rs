@@ -40,8 +40,7 @@ mod envoy_validate;
 #[cfg(test)]
 mod testing;
 
-pub use torii_ir::{AdminAddress, CertificateFiles};
-pub use torii_translate::policy::telemetry::AgentTelemetry;
+pub use torii_ir::{AdminAddress, AgentTelemetry, CertificateFiles};
 
 pub use dp_features::{DEFAULT_SYSTEM_CA, DataplaneFeatures, DnsMode};
 pub use ecds::{EcdsRouteTables, split_sidecar_listeners};

@@ -68,7 +68,9 @@ async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
         let found = collector
             .lines()
             .contains(&json!({ "agent": agent }).to_string());
-        found.then_some(()).ok_or("no such entry".to_owned())
+        found
+            .then_some(())
+            .ok_or_else(|| "no such entry".to_owned())
     })
     .await
     .unwrap();
@@ -136,7 +138,9 @@ async fn start() -> (PolicyFixture, Server) {
     wait_until("the sidecar is patched", DEADLINE, || async {
         let response = fixture.send(&Method::GET, "/web", &[]).await?;
         let is_patched = response.status == 200 && response.header("x-patched") == "outbound";
-        is_patched.then_some(()).ok_or(format!("{response:?}"))
+        is_patched
+            .then_some(())
+            .ok_or_else(|| format!("{response:?}"))
     })
     .await
     .unwrap();

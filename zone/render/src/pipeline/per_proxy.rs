@@ -4,9 +4,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use torii_ir::{Diagnostic, Diagnostics};
+use torii_ir::{AgentTelemetry, Diagnostic, Diagnostics};
 use torii_mesh::{GatewayProxy, MissingSecretPolicy};
-use torii_translate::policy::telemetry::{AgentTelemetry, ProxyHost};
+use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{ProxyTranslator, Translation};
 
 use crate::dp_features::DEFAULT_SYSTEM_CA;

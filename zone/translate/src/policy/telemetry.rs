@@ -4,7 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Source};
+use torii_ir::{self as ir, AgentTelemetry, DiagnosticLocation, Diagnostics, ResourceRef, Source};
 use torii_mesh::{LocalAddresses, LoopReason, OtlpBackends, SidecarView};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::MeshOpenTelemetryBackend;
@@ -12,26 +12,6 @@ use torii_resource::kinds::collector_address::{CollectorEndpoint, OtlpTarget};
 use torii_resource::kinds::mesh_open_telemetry_backend::OtlpProtocol;
 use torii_resource::meta::label;
 use torii_resource::tags::SERVICE;
-
-/// The telemetry settings that a data plane agent reports.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AgentTelemetry {
-    /// Envoy's admin interface, if it has one.
-    pub admin: Option<ir::AdminAddress>,
-    /// The address of the Kubernetes node.
-    pub host_ip: Option<IpAddr>,
-    /// The certificate of the metrics port.
-    pub certificate: Option<ir::CertificateFiles>,
-}
-
-impl AgentTelemetry {
-    /// The settings of `kuma-dp` by default, which are assumed when there is no agent to ask.
-    pub const ASSUMED: Self = Self {
-        admin: Some(ir::AdminAddress::Port(9901)),
-        host_ip: None,
-        certificate: None,
-    };
-}
 
 /// What is known about the host of one proxy.
 #[derive(Clone, Copy, Debug)]
@@ -158,7 +138,9 @@ impl<'a> TelemetryProxy<'a> {
             "no MeshOpenTelemetryBackend in this mesh has the labels of backendRef: create one, or correct the labels",
         )?;
         let (key, spec) = (&backend.key, &backend.spec.endpoint);
-        let port = spec.port.unwrap_or(CollectorEndpoint::OTLP_PORT.into());
+        let port = spec
+            .port
+            .unwrap_or_else(|| CollectorEndpoint::OTLP_PORT.into());
         let endpoint = CollectorEndpoint::new(spec.address.as_deref().unwrap_or("localhost"), port)
             .ok_or_else(|| format!("spec.endpoint of {key} is not a valid address and port"))?;
         let resource = ResourceRef {
@@ -170,7 +152,7 @@ impl<'a> TelemetryProxy<'a> {
         let mut collector = self.collector(&source, cluster(&key.name), &endpoint)?;
         if spec.address.is_none() {
             let node = self.host.agent.host_ip;
-            collector.host = node.unwrap_or(Ipv4Addr::LOCALHOST.into()).to_string();
+            collector.host = node.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)).to_string();
         }
         if backend.spec.protocol != Some(OtlpProtocol::Http) {
             collector.http2 = true;

@@ -52,14 +52,22 @@ class Http(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_POST(self):
-        message, print_items = {
-            "/otlp/v1/traces": (trace_service_pb2.ExportTraceServiceRequest, print_spans),
-            "/otlp/v1/logs": (logs_service_pb2.ExportLogsServiceRequest, print_logs),
-        }[self.path]
-        print_items(message.FromString(self.rfile.read(int(self.headers["content-length"]))), "http")
-        self.send_response(200)
+        body = self.read_chunks()
+        if self.path == "/otlp/v1/traces":
+            print_spans(trace_service_pb2.ExportTraceServiceRequest.FromString(body), "http")
+        elif self.path == "/otlp/v1/logs":
+            print_logs(logs_service_pb2.ExportLogsServiceRequest.FromString(body), "http")
+        self.send_response(200 if self.path.startswith("/otlp/") else 404)
         self.send_header("content-length", "0")
         self.end_headers()
+
+    def read_chunks(self):
+        body = b""
+        while size := int(self.rfile.readline(), 16):
+            body += self.rfile.read(size)
+            self.rfile.readline()
+        self.rfile.readline()
+        return body
 
     def log_message(self, *arguments):
         pass

@@ -8,7 +8,7 @@ use torii_mesh::SidecarView;
 use torii_resource::policy::PASS_THROUGH;
 use torii_resource::targetref::Destination;
 use torii_translate::policy::mesh_trace::ProxyTracing;
-use torii_translate::policy::telemetry::TelemetryProxy;
+use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
 use torii_translate::policy::{mesh_access_log, mesh_metric, mesh_proxy_patch};
 
 use crate::dp_features::DataplaneFeatures;
@@ -32,7 +32,12 @@ impl<'a> SidecarTelemetry<'a> {
         features: &'a DataplaneFeatures,
         report: &mut Diagnostics,
     ) -> Self {
-        let proxy = TelemetryProxy::of_sidecar(view, features.host());
+        let host = ProxyHost {
+            log_pipe: features.log_pipe.as_deref(),
+            system_ca: features.system_ca.as_deref(),
+            agent: &features.telemetry,
+        };
+        let proxy = TelemetryProxy::of_sidecar(view, host);
         Self {
             tracing: ProxyTracing::new(&proxy, &view.matched, report),
             patches: mesh_proxy_patch::translate(&view.matched, report),

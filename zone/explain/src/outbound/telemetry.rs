@@ -1,0 +1,46 @@
+//! Describes which MeshAccessLogs, MeshTraces and MeshProxyPatches apply to an outbound request.
+
+use torii_ir::{Diagnostics, LogCondition};
+use torii_mesh::SidecarView;
+use torii_translate::outbound::TargetRule;
+use torii_translate::policy::mesh_trace::ProxyTracing;
+use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
+use torii_translate::policy::{mesh_access_log, mesh_proxy_patch};
+
+use crate::telemetry::{describe_log, describe_tracing};
+
+/// Returns notes about the logs, the tracing and the patches of a sidecar's outbound for `service`.
+/// `http` has the rule that the request matches, if any, and is `None` for TCP.
+pub(super) fn notes(
+    view: &SidecarView,
+    service: &str,
+    http: Option<&[TargetRule]>,
+    report: &mut Diagnostics,
+) -> Vec<String> {
+    let Some(client) = &view.outbound else {
+        return Vec::new();
+    };
+    let proxy = TelemetryProxy::of_sidecar(view, ProxyHost::ASSUMED);
+    let destination = (
+        client.upstreams.catalog.destination(service, &view.zone),
+        service,
+    );
+    let logs = mesh_access_log::outbound(&proxy, &view.matched, destination, http, report);
+    let tracing = ProxyTracing::new(&proxy, &view.matched, report).filter(|_| http.is_some());
+    let tracing =
+        tracing.map(|found| describe_tracing(&found.for_sidecar("OUTBOUND"), &found.collector));
+    let patches = mesh_proxy_patch::translate(&view.matched, report);
+    let patches = patches.iter().map(|patches| {
+        let policy = &patches.source.resource;
+        format!(
+            "{policy} modifies this sidecar, so Envoy's behavior may differ from this explanation"
+        )
+    });
+    let logs = logs
+        .iter()
+        .filter(|log| !log.conditions.contains(&LogCondition::NotRule(0)));
+    logs.map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))
+        .chain(tracing)
+        .chain(patches)
+        .collect()
+}
