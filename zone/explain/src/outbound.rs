@@ -246,7 +246,7 @@ fn route_outcome(
             "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
         );
     }
-    let traffic = OutboundTraffic::resolve(&client, outbound, &mut target, protocol);
+    let traffic = OutboundTraffic::resolve(&client, outbound, &mut target, protocol, report);
     let request = &query.request;
     let normalized = http_path::resolve_dot_segments(&request.target);
     let normalized = normalized.filter(|_| target.normalizes_path());

@@ -87,7 +87,9 @@ spec:
   targetRef: {kind: Mesh, proxyTypes: [Sidecar]}
   to:
   - targetRef: {kind: MeshService, name: api}
-    rules: [{matches: [{path: {type: Exact, value: /pay}}], default: {backendRefs: [{kind: MeshService, name: api}]}}]";
+    rules: [{matches: [{path: {type: Exact, value: /pay}}], default: {}}]
+  - targetRef: {kind: MeshService, name: stored}
+    rules: [{matches: [{path: {type: Exact, value: /pay}}], default: {}}]";
 const STORED: &str = "default_stored___msvc_80";
 
 fn policy(kind: &str, name: &str, spec: &str) -> String {
@@ -230,12 +232,24 @@ fn outbound_settings_follow_protocol() {
     );
 }
 
+/// Returns a policy that names the route `pay` at the top level.
+fn route_at_top(kind: &str, conf: &str) -> String {
+    let to = format!("[{{targetRef: {{kind: Mesh}}, default: {conf}}}]");
+    policy(
+        kind,
+        "top",
+        &format!("{{targetRef: {{kind: MeshHTTPRoute, name: pay}}, to: {to}}}"),
+    )
+}
+
+/// Returns a policy that names the route `pay` in `to`.
+fn route_in_to(kind: &str, conf: &str) -> String {
+    let item = format!("{{targetRef: {{kind: MeshHTTPRoute, name: pay}}, default: {conf}}}");
+    policy(kind, "to", &format!("{{to: [{item}]}}"))
+}
+
 #[test]
 fn rule_overrides_settings_of_its_outbound() {
-    let for_route = |kind, conf| {
-        let item = format!("{{targetRef: {{kind: MeshHTTPRoute, name: pay}}, default: {conf}}}");
-        policy(kind, "pay", &format!("{{to: [{item}]}}"))
-    };
     let rendered = sidecar(
         MESH,
         &[
@@ -245,23 +259,18 @@ fn rule_overrides_settings_of_its_outbound() {
                 "MeshTimeout",
                 "{http: {requestTimeout: 3s, streamIdleTimeout: 4s}}",
             ),
-            &for_route("MeshTimeout", "{http: {requestTimeout: 60s}}"),
-            &for_route("MeshRetry", "{http: {numRetries: 0}}"),
-            &for_route(
-                "MeshLoadBalancingStrategy",
-                "{hashPolicies: [{type: Header, header: {name: user}}]}",
-            ),
+            &route_at_top("MeshTimeout", "{http: {requestTimeout: 60s}}"),
+            &route_at_top("MeshRetry", "{http: {numRetries: 0}}"),
         ],
     );
     let host = host(&rendered, ":1001");
     assert_eq!(host["retryPolicy"]["numRetries"], 5);
     let routes = host["routes"].as_array().unwrap();
     let (pay, other) = (&routes[0], &routes.last().unwrap()["route"]);
-    let expected = json!({
-        "cluster": "api", "timeout": "60s", "idleTimeout": "4s", "retryPolicy": {},
-        "hashPolicy": [{"header": {"headerName": "user"}}],
-    });
-    assert_eq!(pay["route"], expected);
+    assert_eq!(
+        pay["route"],
+        json!({"cluster": "api", "timeout": "60s", "idleTimeout": "4s", "retryPolicy": {}})
+    );
     // The virtual host would otherwise add a retry condition to GET requests.
     assert_eq!(
         pay["requestHeadersToAdd"][0]["header"],
@@ -270,6 +279,44 @@ fn rule_overrides_settings_of_its_outbound() {
     assert_eq!(
         *other,
         json!({"cluster": "api", "timeout": "3s", "idleTimeout": "4s"})
+    );
+}
+
+#[test]
+fn route_is_named_at_top_for_service_tag_and_in_to_for_mesh_service() {
+    let rendered = sidecar(
+        MESH,
+        &[
+            ROUTE,
+            &route_at_top("MeshTimeout", "{http: {requestTimeout: 1s}}"),
+            &route_in_to("MeshTimeout", "{http: {streamIdleTimeout: 2s}}"),
+            &route_in_to(
+                "MeshLoadBalancingStrategy",
+                "{hashPolicies: [{type: Header, header: {name: user}}]}",
+            ),
+        ],
+    );
+    let settings = |listener| {
+        let action = &host(&rendered, listener)["routes"][0]["route"];
+        json!([
+            action["timeout"],
+            action["idleTimeout"],
+            action["hashPolicy"][0]["header"]["headerName"]
+        ])
+    };
+    assert_eq!(settings(":1001"), json!(["1s", "1800s", null]));
+    assert_eq!(settings(":1004"), json!(["15s", "2s", "user"]));
+    let notes = rendered
+        .notes
+        .iter()
+        .map(|note| format!("{} {}", note.resource, note.field));
+    assert_eq!(
+        Vec::from_iter(notes),
+        [
+            "MeshLoadBalancingStrategy default/to spec.to[0].targetRef",
+            "MeshTimeout default/to spec.to[0].targetRef",
+            "MeshTimeout default/top spec.targetRef",
+        ]
     );
 }
 

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use torii_ir::{self as ir, Duration, Sourced};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
 use torii_mesh::Protocol;
 use torii_resource::kinds::{MeshLoadBalancingStrategy, MeshRetry, MeshTimeout, Retry, Timeout};
-use torii_resource::targetref::TargetRefPolicy;
+use torii_resource::targetref::{
+    Destination, MatchedPolicies, Merged, TargetKind, TargetRefKind, TargetRefPolicy,
+};
 
 use crate::outbound::{OutboundResolver, OutboundTarget, ServedOutbound};
 use crate::policy::timeout::Timeouts;
@@ -35,6 +37,7 @@ impl OutboundTraffic {
         outbound: ServedOutbound<'_>,
         target: &mut OutboundTarget<'_>,
         protocol: Protocol,
+        report: &mut Diagnostics,
     ) -> Self {
         let (policies, client) = (resolver.policies, resolver.policies.client);
         let (matched, destination) = (&client.matched, client.upstreams.destination(outbound.tags));
@@ -53,8 +56,14 @@ impl OutboundTraffic {
                 upstream.prefers_local_zone(),
             )
         });
-        let for_rule = |routes: &[Arc<TargetRefPolicy>]| {
-            let strategy = matched.to::<MeshLoadBalancingStrategy>(destination, routes);
+        let mut for_rule = |routes: &[Arc<TargetRefPolicy>]| {
+            let rule = RulePolicies {
+                matched,
+                outbound,
+                destination,
+                routes,
+            };
+            let strategy = rule.merge::<MeshLoadBalancingStrategy>(report);
             let mut traffic = ir::TrafficPolicy {
                 request_timeout: Some(timeouts.request.clone()),
                 stream_idle_timeout: Some(timeouts.stream_idle.clone()),
@@ -62,10 +71,10 @@ impl OutboundTraffic {
                 hash: strategy.as_ref().and_then(load_balancer::request_hash),
                 ..ir::TrafficPolicy::default()
             };
-            if let Some(merged) = matched.to::<MeshTimeout>(destination, routes) {
+            if let Some(merged) = rule.merge::<MeshTimeout>(report) {
                 timeout::apply_to_route(&merged, timeout::SIDECAR_STREAM_IDLE, &mut traffic);
             }
-            let merged = matched.to::<MeshRetry>(destination, routes);
+            let merged = rule.merge::<MeshRetry>(report);
             retry::apply(merged.as_ref(), protocol, zone_failover, &mut traffic.retry);
             traffic
         };
@@ -93,5 +102,41 @@ impl OutboundTraffic {
             tcp_idle,
             max_connect_attempts,
         }
+    }
+}
+
+/// The policies for the requests that match one rule of an outbound.
+struct RulePolicies<'a> {
+    matched: &'a MatchedPolicies,
+    outbound: ServedOutbound<'a>,
+    destination: Destination<'a>,
+    /// The MeshHTTPRoutes that the rule was merged from.
+    routes: &'a [Arc<TargetRefPolicy>],
+}
+
+impl<'a> RulePolicies<'a> {
+    /// Merges the items of kind `K`, and warns about those that name the route in the wrong place.
+    /// Kuma looks for it in `to` for a stored service, and at the top level for a service tag.
+    fn merge<K: TargetRefKind>(&self, report: &mut Diagnostics) -> Option<Merged<'a, K::Conf>> {
+        let mut layers = self
+            .matched
+            .to_layers(K::DESCRIPTOR.name, self.destination, self.routes);
+        layers.retain(|layer| {
+            let (ignored, parent, fix) = match self.destination {
+                Destination::Resource { .. } => (&layer.policy.target, "spec", "a stored service: name the MeshHTTPRoute in spec.to[].targetRef"),
+                _ => (&layer.item.target_ref, &*layer.item.field, "a service tag: name the MeshHTTPRoute in spec.targetRef of a MeshTimeout or MeshRetry, or use MeshServices"),
+            };
+            if ignored.kind != TargetKind::MeshHTTPRoute {
+                return true;
+            }
+            let location = DiagnosticLocation {
+                xds_name: &self.outbound.listener_name(),
+                resource: &layer.policy.key,
+            };
+            let reason = format!("has no effect on requests to '{}', which is {fix}", self.outbound.service);
+            report.note(location, format!("{parent}.targetRef"), reason);
+            false
+        });
+        Merged::new(layers)
     }
 }

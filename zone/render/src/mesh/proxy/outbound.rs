@@ -324,7 +324,13 @@ impl<'a> OutboundParams<'a> {
         let is_rate_limited = external && protocol.is_http();
         let settings = OutboundSettings {
             protocol,
-            traffic: OutboundTraffic::resolve(&self.resolver, outbound, &mut target, protocol),
+            traffic: OutboundTraffic::resolve(
+                &self.resolver,
+                outbound,
+                &mut target,
+                protocol,
+                &mut rendered.report,
+            ),
             limit: is_rate_limited
                 .then(|| self.external_rate_limit(outbound, &mut rendered.report))
                 .flatten(),
