@@ -190,7 +190,7 @@ impl KdsClient {
     pub(crate) async fn run(self, stop: CancellationToken) {
         // Closing only allows `wait` to return. Tasks can still be spawned.
         self.persist_tasks.close();
-        self.reconnect_loop(stop).await;
+        Box::pin(self.reconnect_loop(stop)).await;
         if let Err(error) = self.flush().await {
             tracing::debug!(%error, "failed to persist the KDS checkpoint; the next start will resume from an earlier one");
         }

@@ -183,7 +183,9 @@ impl SchemaDialect {
     /// Converts a schema that was derived from the spec of a JSON kind. Unknown fields stay allowed,
     /// because they may come from a newer Kuma.
     fn derived(self, derived: &Value) -> Value {
-        let alternatives = derived["anyOf"].as_array().or(derived["oneOf"].as_array());
+        let alternatives = derived["anyOf"]
+            .as_array()
+            .or_else(|| derived["oneOf"].as_array());
         let alternatives = alternatives.into_iter().flatten();
         let alternatives: Vec<_> = alternatives.filter(|one| one["type"] != "null").collect();
         let mut schema = match alternatives[..] {
@@ -278,7 +280,8 @@ impl SchemaDialect {
     /// Allows `null`, which means the same as omitting the field. The Kubernetes API server removes
     /// such fields itself.
     fn optional(self, mut schema: Value) -> Value {
-        if self == Self::Structural || schema.get("anyOf").or(schema.get("type")).is_none() {
+        if self == Self::Structural || schema.get("anyOf").or_else(|| schema.get("type")).is_none()
+        {
             return schema;
         }
         if let Some(Value::Array(values)) = schema.get_mut("enum") {

@@ -75,6 +75,10 @@ pub enum Protocol {
 /// How the endpoints of a cluster are reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "almost all clusters have the large variant"
+)]
 pub enum Upstream {
     /// Through other proxies. The endpoints are a separate node, because they change often.
     Mesh {

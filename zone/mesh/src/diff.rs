@@ -8,6 +8,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
+use torii_resource::targetref::TargetRefPolicy;
+
 use crate::view::{
     CrossMeshGateways, ExternalServiceView, OutboundView, SidecarView, UpstreamView,
 };
@@ -17,8 +19,10 @@ type Names = BTreeSet<Arc<str>>;
 /// The differences between two otherwise identical views of a proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ViewChanges {
-    /// Services whose upstreams changed.
+    /// Services whose upstreams or policies changed.
     pub services: BTreeSet<Arc<str>>,
+    /// Whether some of `services` are listed because their policies changed.
+    pub policies: bool,
     /// Hostnames that were added, removed or retargeted. Lists primary hostnames only, not aliases.
     pub hostnames: BTreeSet<Arc<str>>,
     /// Addresses other than VIPs that were added, removed or retargeted.
@@ -51,7 +55,7 @@ impl SidecarView {
             && is_same(vip_cidrs, &before.vip_cidrs)
             && *otlp_backends == before.otlp_backends
             && (ca, missing_secrets) == (&before.ca, &before.missing_secrets)
-            && *matched == before.matched
+            && matched.service_changes(&before.matched).is_some()
             && policies.ptr_eq(&before.policies);
         match (outbound, &before.outbound) {
             (Some(now), Some(before)) if rest_unchanged => now.changes_since(before),
@@ -73,14 +77,17 @@ impl OutboundView {
         } = self;
         // A change of the catalog can change what the backends of any route resolve to.
         let has_routes = matched.iter().any(|policy| policy.is_route());
-        if *matched != before.matched || has_routes && upstreams.catalog != before.upstreams.catalog
-        {
+        if has_routes && upstreams.catalog != before.upstreams.catalog {
             return None;
         }
         if !policies.ptr_eq(&before.policies) || !cross_mesh.keys().eq(before.cross_mesh.keys()) {
             return None;
         }
         let mut changes = ViewChanges::default();
+        for policy in matched.service_changes(&before.matched)? {
+            changes.policies = true;
+            changes.services.extend(upstreams.services_named_by(policy));
+        }
         diff_keys(hostnames, &before.hostnames, &mut changes.hostnames);
         diff_keys(addresses, &before.addresses, &mut changes.addresses);
         upstreams.changes_since(&before.upstreams, &mut changes.services)?;
@@ -94,6 +101,17 @@ impl OutboundView {
 }
 
 impl UpstreamView {
+    /// Returns the service names that the `to` items of a policy may select.
+    fn services_named_by(&self, policy: &TargetRefPolicy) -> Names {
+        let targets = || policy.to.iter().map(|item| &item.target_ref);
+        let ports = self.catalog.ports().keys().filter(|service| {
+            let destination = self.catalog.destination(service, &self.zone);
+            targets().any(|target| destination.is_selected(target, &policy.identity))
+        });
+        let tags = targets().map(|target| Arc::from(target.name.as_str()));
+        ports.cloned().chain(tags).collect()
+    }
+
     /// Adds the services whose upstreams changed. Returns `None` if anything else may have changed
     /// too.
     fn changes_since(&self, before: &Self, services: &mut Names) -> Option<()> {

@@ -129,16 +129,14 @@ impl GeneratorState {
                     }
                 }
                 kind if kind == MeshService::DESCRIPTOR.name => {
-                    if !before
-                        .iter()
-                        .chain(&after)
-                        .all(|service| replica::is_from_global(service))
-                    {
+                    let mut versions = before.iter().chain(&after);
+                    if !versions.all(|service| replica::is_from_global(service)) {
                         self.track(view, &key.mesh).invalidate(&key.name);
                     }
                 }
                 kind if kind == Mesh::DESCRIPTOR.name => {
-                    if self.meshes.remove(&key.name).is_some() || generates(view, &key.name) {
+                    let was_tracked = self.meshes.remove(&key.name).is_some();
+                    if was_tracked || generates(view, &key.name) {
                         self.expiries.retain(|service, _| service.mesh != key.name);
                         self.conflicts.retain(|service, _| service.mesh != key.name);
                         self.track(view, &key.name);

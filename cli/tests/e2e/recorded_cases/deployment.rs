@@ -89,7 +89,7 @@ impl CaseDeployment {
                 let target = service(outbound);
                 let target = target
                     .as_deref()
-                    .or(outbound["backendRef"]["name"].as_str());
+                    .or_else(|| outbound["backendRef"]["name"].as_str());
                 let host = outbound["address"].as_str().unwrap_or("127.0.0.1");
                 self.addresses.insert(
                     format!("{client}:{}", target.unwrap()),

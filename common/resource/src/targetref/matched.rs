@@ -2,7 +2,7 @@
 //! (targetref §2.5).
 
 use std::cmp::{Ordering, Reverse};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Destination, Layer, Merged, TargetKind, TargetRefKind, TargetRefPolicy};
@@ -51,6 +51,23 @@ impl MatchedPolicies {
         Self {
             by_kind: Arc::new(by_kind.collect()),
         }
+    }
+
+    /// Returns the policies that are in only one of the two, if all of them are
+    /// [for named services](TargetRefPolicy::is_for_named_services).
+    pub fn service_changes<'a>(&'a self, other: &'a Self) -> Option<Vec<&'a TargetRefPolicy>> {
+        if self == other {
+            return Some(Vec::new());
+        }
+        let only_in = |left: &'a Self, right: &Self| {
+            let shared: BTreeSet<_> = right.addresses().collect();
+            left.iter()
+                .filter(move |policy| !shared.contains(&Arc::as_ptr(policy)))
+        };
+        let changed = only_in(self, other).chain(only_in(other, self));
+        changed
+            .map(|policy| policy.is_for_named_services().then_some(&**policy))
+            .collect()
     }
 
     pub(super) fn insert(&mut self, policy: Arc<TargetRefPolicy>) {

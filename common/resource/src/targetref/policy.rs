@@ -116,7 +116,7 @@ impl TargetRefPolicy {
         let valid = if typed.is_ok() { &fields } else { &Value::Null };
         let unknown_fields = json_kind::unknown_fields(schema, &fields);
         // Kuma ignores the parts that the kind does not have.
-        let part = |name: &str| schema["properties"].get(name).and(valid.get(name));
+        let part = |name: &str| schema["properties"].get(name).and_then(|_| valid.get(name));
         Self {
             key: resource.key.clone(),
             kind: K::DESCRIPTOR.name,
@@ -154,6 +154,28 @@ impl TargetRefPolicy {
     /// Returns whether the policy is a MeshHTTPRoute or a MeshTCPRoute.
     pub fn is_route(&self) -> bool {
         matches!(self.kind, "MeshHTTPRoute" | "MeshTCPRoute")
+    }
+
+    /// Returns whether the policy only tunes the traffic to the services that it names, so that it
+    /// leaves the rest of a proxy unchanged.
+    pub fn is_for_named_services(&self) -> bool {
+        use TargetKind::{MeshExternalService, MeshMultiZoneService, MeshService};
+        let kinds = [
+            "MeshTimeout",
+            "MeshRetry",
+            "MeshCircuitBreaker",
+            "MeshHealthCheck",
+            "MeshLoadBalancingStrategy",
+        ];
+        let mut targets = self.to.iter().map(|item| item.target_ref.kind);
+        kinds.contains(&self.kind)
+            && (self.from.is_empty() && self.rules.is_empty() && !self.to.is_empty())
+            && targets.all(|kind| {
+                matches!(
+                    kind,
+                    MeshService | MeshExternalService | MeshMultiZoneService
+                )
+            })
     }
 
     /// Returns whether the policy is marked to have no effect (`kuma.io/effect: shadow`).

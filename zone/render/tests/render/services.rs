@@ -120,7 +120,7 @@ fn endpoints(rendered: &Rendered, service: &str) -> Vec<String> {
     let cluster = cluster(rendered, service);
     let assignments = resources_as_json(&rendered.resources, TypeUrl::Endpoint);
     let assignment = assignments.get(cluster["name"].as_str().unwrap());
-    let groups = assignment.unwrap_or(&cluster["loadAssignment"])["endpoints"].as_array();
+    let groups = assignment.unwrap_or_else(|| &cluster["loadAssignment"])["endpoints"].as_array();
     let lines = groups.into_iter().flatten().flat_map(|group| {
         let priority = group["priority"].as_u64().unwrap_or_default();
         group["lbEndpoints"]

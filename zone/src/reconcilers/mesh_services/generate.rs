@@ -76,7 +76,7 @@ fn agreed_ports(
     let kept = offered
         .iter()
         .find(|(_, ports)| Some(ports) == stored.as_ref());
-    let (winner, agreed) = kept.or(offered.first())?;
+    let (winner, agreed) = kept.or_else(|| offered.first())?;
     let other = offered.iter().find(|(_, ports)| ports != agreed);
     *conflict = other.map(|(other, _)| {
         format!(

@@ -181,7 +181,7 @@ mod tests {
             let resource = resource(&text);
             let proxy = SidecarProxy {
                 id: ProxyId::from_key(&resource.key).unwrap(),
-                identity: Default::default(),
+                identity: torii_resource::targetref::ResourceIdentity::default(),
                 spec: resource.decode::<Dataplane>().unwrap(),
             };
             outbounds(&proxy, &resource.key, &mut Diagnostics::default()).len()

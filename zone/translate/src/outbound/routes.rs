@@ -64,7 +64,7 @@ impl<'a> OutboundRoutes<'a, '_> {
             Some(true) => http_routes,
             _ => tcp_routes,
         };
-        let applied = http.last().or(tcp.last()).map(|layer| layer.policy);
+        let applied = http.last().or_else(|| tcp.last()).map(|layer| layer.policy);
         let replacement =
             applied.or_else(|| same_protocol.iter().rfind(|route| has_service(route)));
         let mut target = if !http.is_empty() {

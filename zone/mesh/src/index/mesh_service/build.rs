@@ -71,8 +71,8 @@ impl<'a> BackendInputs<'a> {
     fn local_service(self, members: &[Keyed<'a>], port: &CatalogPort) -> Service {
         // A pod has an inbound for each Service that targets a port. Prefer a ready one, and then
         // one that the selector matches, because its tags select the permissions.
-        let mut by_address: BTreeMap<(&str, u32), ((bool, bool), &IndexedInbound)> =
-            BTreeMap::new();
+        type Preference = (bool, bool);
+        let mut by_address: BTreeMap<(&str, u32), (Preference, &IndexedInbound)> = BTreeMap::new();
         for (key, member) in members {
             let is_local = member.remote_zone(&self.context.zone).is_none();
             let Some(spec) = member.mesh_service().filter(|_| is_local) else {

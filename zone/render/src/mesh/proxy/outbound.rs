@@ -279,7 +279,8 @@ impl<'a> OutboundParams<'a> {
         };
         let services = target.destinations().map(WeightedDestination::service);
         let services = services.chain(target.consulted.iter().map(String::as_str));
-        rendered.services = services.map(Arc::from).collect();
+        // Timeouts and retries are selected by the outbound's own service.
+        rendered.services = services.chain([outbound.service]).map(Arc::from).collect();
         let protocol = self.resolver.protocol(&target);
         // Even behind a TCP listener, because other outbounds may share the clusters.
         let http = protocol.is_http() || self.resolver.upstream_protocol(&target).is_http();

@@ -160,7 +160,7 @@ fn with_sni(sni: &str) -> ir::OriginateTls {
     ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: false,
-        versions: Default::default(),
+        versions: torii_resource::kinds::mesh_external_service::ExternalTlsVersions::default(),
         validation: None,
         client_certificate: None,
     }

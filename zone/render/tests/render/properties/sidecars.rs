@@ -111,6 +111,39 @@ fn traffic_route() -> impl Strategy<Value = String> {
     )
 }
 
+/// Generates a targetRef policy for the traffic to one service.
+fn service_policy() -> impl Strategy<Value = String> {
+    let confs = prop::sample::select(vec![
+        (
+            "MeshTimeout",
+            "{connectionTimeout: 1s, http: {requestTimeout: 1s}}",
+        ),
+        ("MeshTimeout", "{idleTimeout: 2s}"),
+        (
+            "MeshRetry",
+            "{http: {numRetries: 2}, tcp: {maxConnectAttempt: 2}}",
+        ),
+        (
+            "MeshCircuitBreaker",
+            "{connectionLimits: {maxConnections: 2}}",
+        ),
+        ("MeshHealthCheck", "{tcp: {}}"),
+        (
+            "MeshLoadBalancingStrategy",
+            "{loadBalancer: {type: Random}}",
+        ),
+        (
+            "MeshLoadBalancingStrategy",
+            "{localityAwareness: {crossZone: {}}}",
+        ),
+    ]);
+    (confs, "svc-[abc]|xgw").prop_map(|((kind, conf), service)| {
+        format!(
+            "{{type: {kind}, name: one, spec: {{to: [{{targetRef: {{kind: MeshService, name: {service}}}, default: {conf}}}]}}}}"
+        )
+    })
+}
+
 /// Generates remote services, hostname sources and observability policies.
 fn other_document() -> impl Strategy<Value = String> {
     let services = prop::collection::vec(("svc-[abc]", "http|tcp", 1..3u8), 0..3);
@@ -142,6 +175,7 @@ fn other_document() -> impl Strategy<Value = String> {
     ];
     prop_oneof![
         3 => ingress,
+        3 => service_policy(),
         2 => prop::sample::select(other).prop_map(str::to_owned),
     ]
 }

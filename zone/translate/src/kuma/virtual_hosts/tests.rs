@@ -40,7 +40,7 @@ fn group_hosts(
         .map(|(index, (hostname, routes))| {
             let view = ListenerView {
                 policies: Arc::default(),
-                target_ref_routes: Default::default(),
+                target_ref_routes: torii_resource::targetref::MatchedPolicies::default(),
                 index,
                 spec: Arc::new(Listener::default()),
                 tags: Arc::new(Tags::from([(

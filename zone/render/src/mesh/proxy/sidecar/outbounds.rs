@@ -100,7 +100,8 @@ impl IncrementalOutbounds {
             return false;
         };
         keys.retain(|key| !removed.contains(key));
-        let endpoints_only = only_endpoints_changed(&self.view, view, &changes.services);
+        let endpoints_only =
+            !changes.policies && only_endpoints_changed(&self.view, view, &changes.services);
         (endpoints_only && self.update_endpoints(view, &keys) || self.update_outbounds(view, keys))
             && self.remove_and_add(view, &removed, &added)
     }

@@ -14,7 +14,7 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_resource::kinds::TrafficLog;
 use torii_resource::meta::label;
-use torii_resource::targetref::{MatchedPolicies, ResourceIdentity};
+use torii_resource::targetref::{MatchedPolicies, ResourceIdentity, TargetKind};
 use torii_translate::policy::mesh_access_log;
 use torii_vip::ActiveVipCidrs;
 
@@ -83,11 +83,11 @@ impl SharedSidecarState {
         // Policies for inbounds or for single replicas must not affect what is shared.
         let client = view.outbound.as_ref().map(|client| client.matched.clone());
         view.matched = client.unwrap_or_default();
-        let key = (
-            input_key(&view.proxy, &features),
-            paths,
-            view.matched.clone(),
-        );
+        // Replicas agree on mesh-wide policies, and a change to one of these needs no new state.
+        let distinct = view.matched.filter(|policy| {
+            policy.target.kind != TargetKind::Mesh || !policy.is_for_named_services()
+        });
+        let key = (input_key(&view.proxy, &features), paths, distinct);
         let render = || IncrementalOutbounds::new(view.clone(), features, interner.clone());
         let shared = self.outbounds.get_or_insert(key, render);
         lock(&shared).refresh(view);
