@@ -71,8 +71,12 @@ impl SidecarRenderer {
                 .map(|type_url| cache.dependencies(type_url).cloned().collect()),
         };
         let last = self.last.take();
-        let last =
-            last.filter(|last| last.inputs == inputs && view.changes_since(&last.view).is_some());
+        // Any MeshTimeout changes the defaults of the inbounds, even one for a single destination.
+        let last = last.filter(|last| {
+            last.inputs == inputs
+                && last.view.matched == view.matched
+                && view.changes_since(&last.view).is_some()
+        });
         let mut own = last.map(|last| last.own).unwrap_or_else(|| {
             let (identity, features) = (inputs.identity.as_deref(), &inputs.features);
             let mut own = OwnResources::new(&view, identity, features, (&Records::new(), cache));
