@@ -64,10 +64,6 @@ impl Subject<'_> {
             && kinds.contains(&text(&target["kind"]))
             && (types.is_empty() || types.contains(&"Gateway".into()))
     }
-
-    fn targets_route(&self) -> bool {
-        find(self.spec, "kind", &|kind| *kind == "MeshHTTPRoute")
-    }
 }
 
 /// Adds a row for each difference that can affect one of the resources.

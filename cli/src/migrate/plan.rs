@@ -218,6 +218,10 @@ impl<'a> ImportPlan<'a> {
                 false => MigrationStatus::Warning,
             };
             self.report.add(status, key, detail);
+            if status == MigrationStatus::Unknown && ACCESS_KINDS.contains(&key.kind.as_str()) {
+                let detail = "a security policy with an unknown field fails closed, and can deny all traffic that it selects";
+                self.report.add(MigrationStatus::Differs, key, detail);
+            }
         }
     }
 

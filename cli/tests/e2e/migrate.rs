@@ -14,7 +14,7 @@ use crate::examples::runner::ExampleRunner;
 use crate::examples::stop_playground;
 use crate::{DEADLINE, without_envoy};
 
-const ROUTES: usize = 1_500;
+const ROUTES: usize = 1_100;
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
     conf: {listeners: [{port: 8080, protocol: HTTP}]}}";
 

@@ -183,11 +183,6 @@ pub(super) const RULES: &[DifferenceRule] = &[
         "connectionRate also limits TCP and TLS listeners; Kuma skips them",
     ),
     (
-        &["MeshRateLimit"],
-        |it| it.targets_route() && find(it.spec, "disabled", &|disabled| *disabled == true),
-        "disabled turns off the limit for the route; Kuma's gateways use the listener's limit",
-    ),
-    (
         &["MeshRateLimit", "RateLimit"],
         |_| true,
         "counters survive a route change; Kuma resets them",

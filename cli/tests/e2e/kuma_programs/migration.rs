@@ -29,10 +29,19 @@ type: Mesh
 name: default
 mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}
 ---
+# The default of older Kuma versions. It is equal to Torii's, but must stay in effect for `web`.
+type: TrafficPermission
+mesh: default
+name: allow-all-default
+sources: [{match: {kuma.io/service: '*'}}]
+destinations: [{match: {kuma.io/service: '*'}}]
+---
 type: MeshTrafficPermission
 mesh: default
-name: allow-all
-spec: {targetRef: {kind: Mesh}, from: [{targetRef: {kind: Mesh}, default: {action: Allow}}]}
+name: orders
+spec:
+  targetRef: {kind: MeshSubset, tags: {kuma.io/service: orders}}
+  from: [{targetRef: {kind: MeshSubset, tags: {kuma.io/service: edge}}, default: {action: Allow}}]
 ---
 type: MeshGateway
 mesh: default
@@ -338,8 +347,10 @@ async fn migrate(site: &mut KumaSite) {
         .await;
     stop_zone(site, "west", &["orders", "ingress"]).await;
     site.runner.run_markdown(PAGE, &in_west(&delete)).await;
-    site.until("torii status --check").await;
-    guide.run(site, "torii status --check").await;
+    // The route to `admin` is denied on purpose.
+    site.until("test \"$(torii status | grep '^error' | grep -v -c deny-admin)\" = 0")
+        .await;
+    guide.run(site, "torii status").await;
     site.runner.terminate("=kuma-global ").await;
     wait_for_answers(site, NEW_GATEWAY).await;
 

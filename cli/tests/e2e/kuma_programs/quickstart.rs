@@ -62,10 +62,11 @@ async fn run(site: &mut KumaSite, product: &str, address: &str, flags: &str) -> 
     site.write("resources.yaml", RESOURCES);
     site.write("permission.yaml", PERMISSION);
     site.runner.run("kumactl apply -f resources.yaml").await;
-    for (name, networking) in PROXIES {
+    for (admin_port, (name, networking)) in (9901..).zip(PROXIES) {
         let file = format!("{product}-{name}");
         let dataplane = format!(
-            "{{type: Dataplane, mesh: default, name: {name}, labels: {{app: {name}}}, networking: {{address: ADDRESS, {networking}}}}}"
+            "{{type: Dataplane, mesh: default, name: {name}, labels: {{app: {name}}}, \
+             networking: {{address: ADDRESS, admin: {{port: {admin_port}}}, {networking}}}}}"
         );
         site.write(
             &format!("{file}.yaml"),

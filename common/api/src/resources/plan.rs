@@ -10,7 +10,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use jiff::Timestamp;
 use torii_auth::Principal;
-use torii_resource::kinds::Mesh;
+use torii_resource::defaults::DEFAULT_POLICY_REVISION;
+use torii_resource::kinds::{Mesh, TrafficPermission};
 use torii_resource::labels::Labels;
 use torii_resource::{
     Access, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Stamp, admit, registry,
@@ -219,7 +220,7 @@ impl ProposalBuilder {
         let op = Op::Put {
             labels: resource.labels,
             spec: resource.spec,
-            created: created.filter(|_| stored.is_none()),
+            created: stored.map_or(created, adopted_default),
         };
         self.push_change(resource.key, stored, op);
         Ok(())
@@ -279,6 +280,19 @@ impl ProposalBuilder {
             ..Proposal::default()
         }
     }
+}
+
+/// Returns the new creation stamp of the default TrafficPermission when a user first writes it. It stays
+/// older than every other policy, but zones no longer take it for a default.
+fn adopted_default(stored: &Resource) -> Option<Stamp> {
+    // Only the control plane creates resources of a mesh without the mesh label.
+    let is_default = stored.created.revision == DEFAULT_POLICY_REVISION
+        && stored.key.kind.as_str() == TrafficPermission::DESCRIPTOR.name
+        && stored.labels.is_empty();
+    is_default.then(|| Stamp {
+        revision: DEFAULT_POLICY_REVISION.next(),
+        ..stored.created
+    })
 }
 
 /// Runs admission and returns the resource as it will be stored.
