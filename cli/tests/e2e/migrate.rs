@@ -18,7 +18,7 @@ const ROUTES: usize = 1_100;
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
     conf: {listeners: [{port: 8080, protocol: HTTP}]}}";
 
-/// Equal to the default of Torii's that the first targetRef policy deletes.
+/// Equal to the default of Torii's that the first MeshMultiZoneService deletes.
 const KUMA_DEFAULT_ROUTE: &str = "{type: TrafficRoute, mesh: default, name: route-all-default, \
     sources: [{match: {kuma.io/service: '*'}}], destinations: [{match: {kuma.io/service: '*'}}], \
     conf: {loadBalancer: {roundRobin: {}}, destination: {kuma.io/service: '*'}}}";
@@ -91,8 +91,8 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
     assert_eq!(removed, deleted);
     assert_eq!(count("TrafficPermission").await + count("Timeout").await, 0);
 
-    let policy = "{type: MeshTimeout, name: t, spec: {to: [{targetRef: {kind: Mesh}, default: {idleTimeout: 1h}}]}}";
-    playground.apply(policy).await.unwrap();
+    let service = "{type: MeshMultiZoneService, name: a, spec: {selector: {meshService: {matchLabels: {a: b}}}, ports: [{port: 80}]}}";
+    playground.apply(service).await.unwrap();
     assert_eq!(count("TrafficRoute").await, 1);
 
     let zone = playground.layout().zone_context("east");
