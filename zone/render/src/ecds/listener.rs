@@ -35,7 +35,7 @@ const CHAIN_MATCH_FIELD: u32 = 1;
 /// Field number of `FilterChain.filters`.
 const FILTERS_FIELD: u32 = 3;
 /// Field number of `HttpConnectionManager.http_filters`.
-const HTTP_FILTERS_FIELD: u32 = 5;
+pub(super) const HTTP_FILTERS_FIELD: u32 = 5;
 
 /// A converted listener and the ECDS resources that it references.
 #[derive(Debug)]

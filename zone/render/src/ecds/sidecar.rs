@@ -16,12 +16,16 @@ use torii_proto::envoy::config::route::v3::RouteConfiguration;
 use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
-    HttpConnectionManager, Rds,
+    HttpConnectionManager, HttpFilter, Rds,
 };
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::Any;
 
-use crate::ecds::listener::{ecds_source, rewrite_filters, tcp_proxy_resource, with_body};
+use crate::ecds::listener::{
+    HTTP_FILTERS_FIELD, ecds_source, rewrite_filters, tcp_proxy_resource, with_body,
+};
+use crate::gateway::route::decode_config_head;
+use crate::policy::permission;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire;
 
@@ -48,6 +52,7 @@ pub fn split_sidecar_listeners(snapshot: &XdsSnapshot) -> XdsSnapshot {
 /// with the listener's name. Returns `None` if there is nothing to extract.
 pub(crate) fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsResource>)>> {
     let (mut tcp_proxies, mut route_configs) = (Vec::new(), Vec::new());
+    let mut for_draining = Vec::new();
     let body = rewrite_filters(original, |name, config| {
         if config.type_url == TcpProxy::type_url() {
             let tcp_proxy = tcp_proxy_resource(name, config, &original.clusters);
@@ -55,7 +60,19 @@ pub(crate) fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc
             let source = ecds_source(TcpProxy::type_url());
             Some(ConfigType::ConfigDiscovery(source))
         } else if config.type_url == HttpConnectionManager::type_url() {
+            // A chain with the RBAC filter denies every request if its routes do not configure the
+            // filter. It therefore has its own name for them, which stays served after the filter
+            // is removed.
+            let authorized = format!("{name}:authorized");
+            let has_filter = has_rbac_filter(&config);
+            let name = if has_filter { &authorized } else { name };
             let (config, route_config) = extract_routes(name, config)?;
+            if !has_filter && configures_rbac(&route_config) {
+                insert_unique(
+                    &mut for_draining,
+                    route_resource(&authorized, &route_config.body)?,
+                )?;
+            }
             insert_unique(&mut route_configs, route_config)?;
             Some(ConfigType::TypedConfig(config))
         } else {
@@ -81,6 +98,7 @@ pub(crate) fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc
         .map(|resource| (TypeUrl::ExtensionConfig, resource));
     let route_configs = route_configs
         .into_iter()
+        .chain(for_draining)
         .map(|resource| (TypeUrl::Route, resource));
     let listener = (TypeUrl::Listener, Arc::new(listener));
     Some(
@@ -90,6 +108,21 @@ pub(crate) fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc
             .chain(route_configs)
             .collect(),
     )
+}
+
+fn has_rbac_filter(manager: &Any) -> bool {
+    let manager = Bytes::from(manager.value.clone());
+    let filters = wire::fields(&manager).filter(|field| field.tag == HTTP_FILTERS_FIELD);
+    let mut filters = filters.filter_map(|field| HttpFilter::decode(field.content).ok());
+    filters.any(|filter| filter.name == permission::FILTER)
+}
+
+fn configures_rbac(routes: &XdsResource) -> bool {
+    let head = decode_config_head(&routes.body);
+    head.is_some_and(|head| {
+        head.typed_per_filter_config
+            .contains_key(permission::FILTER)
+    })
 }
 
 /// Adds a resource to those of its listener. The TLS and plaintext chains yield identical

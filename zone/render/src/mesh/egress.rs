@@ -123,10 +123,9 @@ fn authorized_filters<'a>(
 ) -> Vec<Filter> {
     let mut filters = Vec::new();
     for authorization in authorizations {
-        if let Authorization::Rules(access) = &authorization
-            && inbound.workload.protocol.is_http()
-        {
-            let config = rbac::route_config(mesh, access, false);
+        if matches!(authorization, Authorization::Rules(_)) && inbound.workload.protocol.is_http() {
+            let config = rbac::route_config(mesh, &authorization, false);
+            rules.authorizes_requests = true;
             if *rules.access.get_or_insert_with(|| config.clone()) == config {
                 continue;
             }

@@ -79,7 +79,7 @@ pub(crate) fn manager(
 fn filters(protocol: Protocol, rules: &InboundPolicies) -> Vec<HttpFilter> {
     let mut filters = Vec::new();
     // First, so that denied requests do not count against a rate limit.
-    if rules.access.is_some() {
+    if rules.authorizes_requests {
         filters.push(filter(permission::FILTER, rbac::http_filter_config()));
     }
     if protocol == Protocol::Grpc {

@@ -32,11 +32,7 @@ pub(crate) fn filter(
     listener: &str,
     authorization: &Authorization<'_>,
 ) -> Option<Filter> {
-    let (rules, shadow_rules) = match authorization {
-        Authorization::Open => return None,
-        Authorization::TrafficPermission(permission) => (sources(mesh, *permission), None),
-        Authorization::Rules(rules) => (allowed(mesh, rules), shadow_denied(mesh, rules)),
-    };
+    let (rules, shadow_rules) = rule_sets(mesh, authorization)?;
     let rbac = Rbac {
         rules: Some(rules),
         shadow_rules,
@@ -60,8 +56,10 @@ pub(crate) fn http_filter_config() -> Any {
 
 /// Builds the configuration of the HTTP filter for the routes. `permissive` exempts the filter
 /// chains that do not terminate mTLS.
-pub(crate) fn route_config(mesh: &str, access: &AccessRules, permissive: bool) -> Any {
-    let mut rules = allowed(mesh, access);
+pub(crate) fn route_config(mesh: &str, authorization: &Authorization<'_>, permissive: bool) -> Any {
+    let Some((mut rules, shadow_rules)) = rule_sets(mesh, authorization) else {
+        return per_route(&HttpRbac::default());
+    };
     if permissive {
         let plaintext = not(principal(Identifier::Authenticated(
             Authenticated::default(),
@@ -71,9 +69,18 @@ pub(crate) fn route_config(mesh: &str, access: &AccessRules, permissive: bool) -
     }
     per_route(&HttpRbac {
         rules: Some(rules),
-        shadow_rules: shadow_denied(mesh, access),
+        shadow_rules,
         ..HttpRbac::default()
     })
+}
+
+/// Returns the rules and the shadow rules, or `None` if all clients are accepted.
+fn rule_sets(mesh: &str, authorization: &Authorization<'_>) -> Option<(Rules, Option<Rules>)> {
+    match authorization {
+        Authorization::Open => None,
+        Authorization::TrafficPermission(permission) => Some((sources(mesh, *permission), None)),
+        Authorization::Rules(rules) => Some((allowed(mesh, rules), shadow_denied(mesh, rules))),
+    }
 }
 
 /// Allows the sources of a permission. Wildcard tags are not checked.

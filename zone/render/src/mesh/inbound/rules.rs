@@ -27,8 +27,10 @@ pub(crate) struct InboundPolicies {
     pub(crate) faults: Vec<HttpFault>,
     /// Rate limits, one route each. The first entry that matches a request applies.
     pub(crate) limits: Vec<SourceRateLimit>,
-    /// The configuration of the RBAC filter for the routes, if requests are authorized.
+    /// The configuration of the RBAC filter for the routes.
     pub(crate) access: Option<Any>,
+    /// Whether the listener has the HTTP RBAC filter, which denies every request without `access`.
+    pub(crate) authorizes_requests: bool,
     /// The network filter that limits new connections.
     pub(crate) connection_rate: Option<Filter>,
     /// Tracing settings, if tracing is enabled.

@@ -47,17 +47,20 @@ pub(crate) fn for_sidecar<'a>(
     report_ineffective(view, inbound, (&matched, &authorization), report);
     add_limits_and_faults(view, &matched, inbound, rules, report);
     let (mesh, permissive) = (&*view.mesh.name, mtls_mode == MtlsMode::Permissive);
+    if inbound.workload.protocol.is_http() {
+        rules.authorizes_requests = matches!(authorization, Authorization::Rules(_));
+        // A filter chain that had the HTTP filter still reads the routes while it drains.
+        let may_have_filter =
+            rules.authorizes_requests || view.access.has_permissions || !matched.is_empty();
+        rules.access =
+            may_have_filter.then(|| rbac::route_config(mesh, &authorization, permissive));
+    }
     InboundSecurity {
         mesh,
         mtls_mode,
         tls_limits: tls::limits(&matched),
-        rbac: match &authorization {
-            Authorization::Rules(access) if inbound.workload.protocol.is_http() => {
-                rules.access = Some(rbac::route_config(mesh, access, permissive));
-                None
-            }
-            _ => rbac::filter(mesh, &inbound.listener, &authorization),
-        },
+        rbac: rbac::filter(mesh, &inbound.listener, &authorization)
+            .filter(|_| !rules.authorizes_requests),
         needs_sni: matches!(&authorization, Authorization::Rules(access)
             if access.rules.iter().any(|rule| rule.client.sni.is_some())),
     }
