@@ -44,7 +44,8 @@ const USER_LABELS: [&str; 4] = [
     label::INSECURE_SKIP_VERIFY,
 ];
 /// Torii labels that are set by zones, `torii-kube` and `torii get`.
-const SYSTEM_LABELS: [&str; 5] = [
+const SYSTEM_LABELS: [&str; 6] = [
+    label::DISCONNECTED,
     label::REGISTERED,
     label::TUNNEL_KEY,
     "torii.io/cluster",

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use torii_resource::CompactMap;
-use torii_resource::kinds::mesh_external_service::ExternalTlsVersions;
-use torii_resource::kinds::mesh_tls::MeshTlsVersion;
+use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
 
 use crate::{
     Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretString, Source, Timeouts, is_default,
@@ -168,7 +167,7 @@ pub struct OriginateTls {
     pub allow_renegotiation: bool,
     /// The allowed protocol versions.
     #[serde(skip_serializing_if = "is_default")]
-    pub versions: ExternalTlsVersions,
+    pub versions: MeshTlsVersions,
     /// If `None`, the server is not verified.
     pub validation: Option<ServerValidation>,
     /// The certificate that the proxy presents.

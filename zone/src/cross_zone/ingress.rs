@@ -11,6 +11,7 @@ use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as IngressSpec;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_resource::kinds::ZoneIngress;
+use torii_resource::meta::label;
 use torii_resource::{ParsedResource, Resource};
 use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
@@ -61,15 +62,20 @@ impl AdvertisedServices {
 }
 
 /// Returns the change that sets an ingress's services and tunnel settings, or `None` if it is up to
-/// date or cannot be decoded.
+/// date or cannot be decoded. `services` is `None` if the ingress's proxy is disconnected.
 pub(crate) fn advertisement_change(
     ingress: &Resource,
-    services: &[AvailableService],
+    services: Option<&[AvailableService]>,
     tunnels: Option<&TunnelAdvertisement>,
 ) -> Option<Change> {
     let before: IngressSpec = ingress.decode::<ZoneIngress>().ok()?;
     let (mut after, mut spec) = (ingress.clone(), before.clone());
-    spec.available_services = services.to_vec();
+    spec.available_services = services.unwrap_or_default().to_vec();
+    // Traffic to MeshServices does not depend on the list, which is empty in the mode Exclusive.
+    match services {
+        Some(_) => after.labels.remove(label::DISCONNECTED),
+        None => after.labels.insert(label::DISCONNECTED, "true"),
+    }
     if let Some(tunnels) = tunnels {
         tunnels.apply(&mut after, &mut spec);
     }
@@ -112,7 +118,7 @@ pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
     submitted.unready_ports.is_empty().then(|| {
         submitted.unready_ports.push(port);
         Proposal {
-            changes: advertisement_change(stored, &[], None)
+            changes: advertisement_change(stored, None, None)
                 .into_iter()
                 .collect(),
             metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),

@@ -98,7 +98,7 @@ fn deregister(view: &View, id: &ProxyId, stopped: bool) -> Option<Proposal> {
         // Keep an operator-created ingress, but clear its services so that other zones stop routing
         // to it.
         let clear_services =
-            ingress::advertisement_change(stored.filter(|_| id.is_ingress())?, &[], None)?;
+            ingress::advertisement_change(stored.filter(|_| id.is_ingress())?, None, None)?;
         return Some(Proposal {
             changes: vec![clear_services],
             ..Proposal::default()

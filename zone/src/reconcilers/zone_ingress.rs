@@ -52,7 +52,7 @@ impl Reconciler for ZoneIngressReconciler {
             let disconnected = replica::is_unready(view, &id);
             let tunnels =
                 TunnelAdvertisement::for_ingress(view, &self.zone, &self.tunnel_key, ingress);
-            let services = if disconnected { &[][..] } else { &services };
+            let services = (!disconnected).then_some(services.as_slice());
             advertisement_change(ingress, services, tunnels.as_ref())
         });
         ReconcilePlan {

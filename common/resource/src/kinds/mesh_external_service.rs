@@ -15,6 +15,7 @@ use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
 use crate::kinds::mesh_service::check_name;
+use crate::kinds::mesh_tls::MeshTlsVersions;
 use crate::violation::Violations;
 
 /// The MeshExternalService kind.
@@ -130,44 +131,14 @@ pub struct ExternalAddress {
 pub struct ExternalTls {
     /// Whether the proxy originates TLS.
     pub enabled: bool,
-    /// The allowed protocol versions.
+    /// The allowed protocol versions. `TLSAuto` means 1.2 for `min` and 1.3 for `max`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub version: Option<ExternalTlsVersions>,
+    pub version: Option<MeshTlsVersions>,
     /// Whether the server may renegotiate the session.
     pub allow_renegotiation: bool,
     /// How the server is verified, and the client's certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verification: Option<ExternalVerification>,
-}
-
-/// A range of TLS versions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-#[serde(default)]
-pub struct ExternalTlsVersions {
-    /// The lowest version. `TLSAuto` means 1.2.
-    pub min: ExternalTlsVersion,
-    /// The highest version. `TLSAuto` means 1.3.
-    pub max: ExternalTlsVersion,
-}
-
-/// A version of TLS.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
-)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum ExternalTlsVersion {
-    /// The default.
-    #[default]
-    #[serde(rename = "TLSAuto")]
-    Auto,
-    /// TLS 1.0.
-    Tls10,
-    /// TLS 1.1.
-    Tls11,
-    /// TLS 1.2.
-    Tls12,
-    /// TLS 1.3.
-    Tls13,
 }
 
 /// The certificates of a connection to a MeshExternalService.

@@ -56,7 +56,7 @@ pub enum MeshTlsMode {
 }
 
 /// A range of TLS versions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshTlsVersions {
     /// The lowest version.

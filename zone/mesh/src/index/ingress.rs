@@ -137,6 +137,7 @@ impl Ingresses {
         for (name, ingress) in &self.by_name {
             let (address, port) = (&ingress.advertised_address, ingress.advertised_port);
             if !ingress.is_in_zone(own_zone)
+                && !ingress.is_disconnected
                 && !address.is_empty()
                 && port > 0
                 && used_addresses.insert((&ingress.zone, address, port))

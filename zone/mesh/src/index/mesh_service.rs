@@ -46,10 +46,11 @@ impl MeshServices {
         (key, kind): (&ResourceKey, TargetKind),
         new: Option<IndexedMeshService>,
         before: &[Arc<CatalogPort>],
+        zone: &str,
     ) {
         self.by_key.remove(key);
         match kind {
-            TargetKind::MeshService => self.update_selections(key, new.as_ref()),
+            TargetKind::MeshService => self.update_selections(key, new.as_ref(), zone),
             TargetKind::MeshMultiZoneService => self.select_services(key, new.as_ref()),
             _ => {}
         }
@@ -59,8 +60,14 @@ impl MeshServices {
     }
 
     /// Updates what a MeshService selects, and what selects it.
-    fn update_selections(&mut self, key: &ResourceKey, new: Option<&IndexedMeshService>) {
-        let spec = new.and_then(IndexedMeshService::mesh_service);
+    fn update_selections(
+        &mut self,
+        key: &ResourceKey,
+        new: Option<&IndexedMeshService>,
+        zone: &str,
+    ) {
+        let local = new.filter(|new| new.remote_zone(zone).is_none());
+        let spec = local.and_then(IndexedMeshService::mesh_service);
         (self.members).put_service(&key.name, spec.map(|spec| &spec.selector));
         for (multi_zone, selected) in &mut self.selections {
             let was_selected = selected.remove(key);

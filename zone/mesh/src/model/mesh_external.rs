@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_resource::kinds::mesh_external_service::{
-    ExternalDataSource, ExternalSan, ExternalTls, ExternalTlsVersions, ExternalVerificationMode,
-    MeshExternalServiceSpec,
+    ExternalDataSource, ExternalSan, ExternalTls, ExternalVerificationMode, MeshExternalServiceSpec,
 };
+use torii_resource::kinds::mesh_tls::MeshTlsVersions;
 use torii_resource::tags::{PROTOCOL, SERVICE};
 use torii_resource::{ResourceKey, Stamp};
 
@@ -25,7 +25,7 @@ pub struct ListedEndpoint {
     /// Further names that the server's certificate may have.
     pub alt_names: Vec<ExternalSan>,
     /// The allowed TLS versions.
-    pub tls_versions: ExternalTlsVersions,
+    pub tls_versions: MeshTlsVersions,
 }
 
 impl IndexedExternalService {

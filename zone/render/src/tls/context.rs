@@ -24,8 +24,7 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::{
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use torii_resource::kinds::mesh_external_service::{ExternalTlsVersion, ExternalTlsVersions};
-use torii_resource::kinds::mesh_tls::MeshTlsVersion;
+use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
 
 use crate::tls::secret;
 use crate::wire;
@@ -129,17 +128,20 @@ pub fn upstream_mesh(tls: &ir::MeshTls) -> TlsSocket {
     socket(&context, [identity, ca])
 }
 
-fn mesh_parameters(limits: &ir::TlsLimits) -> TlsParameters {
-    let version = |version| match version {
+fn protocol(version: MeshTlsVersion) -> TlsProtocol {
+    match version {
         MeshTlsVersion::Auto => TlsProtocol::TlsAuto,
         MeshTlsVersion::Tls10 => TlsProtocol::TlSv10,
         MeshTlsVersion::Tls11 => TlsProtocol::TlSv11,
         MeshTlsVersion::Tls12 => TlsProtocol::TlSv12,
         MeshTlsVersion::Tls13 => TlsProtocol::TlSv13,
-    };
+    }
+}
+
+fn mesh_parameters(limits: &ir::TlsLimits) -> TlsParameters {
     TlsParameters {
-        tls_minimum_protocol_version: version(limits.min) as i32,
-        tls_maximum_protocol_version: version(limits.max) as i32,
+        tls_minimum_protocol_version: protocol(limits.min) as i32,
+        tls_maximum_protocol_version: protocol(limits.max) as i32,
         cipher_suites: limits.ciphers.clone(),
         ..TlsParameters::default()
     }
@@ -241,20 +243,13 @@ pub(crate) fn external_client_parameters() -> TlsParameters {
     }
 }
 
-fn external_versions(versions: ExternalTlsVersions) -> TlsParameters {
-    let or = |version, default| match version {
-        ExternalTlsVersion::Auto => default,
-        ExternalTlsVersion::Tls10 => TlsProtocol::TlSv10 as i32,
-        ExternalTlsVersion::Tls11 => TlsProtocol::TlSv11 as i32,
-        ExternalTlsVersion::Tls12 => TlsProtocol::TlSv12 as i32,
-        ExternalTlsVersion::Tls13 => TlsProtocol::TlSv13 as i32,
-    };
-    let defaults = external_client_parameters();
-    TlsParameters {
-        tls_minimum_protocol_version: or(versions.min, defaults.tls_minimum_protocol_version),
-        tls_maximum_protocol_version: or(versions.max, defaults.tls_maximum_protocol_version),
-        ..defaults
+fn external_versions(versions: MeshTlsVersions) -> TlsParameters {
+    let mut parameters = external_client_parameters();
+    parameters.tls_minimum_protocol_version = protocol(versions.min) as i32;
+    if versions.max != MeshTlsVersion::Auto {
+        parameters.tls_maximum_protocol_version = protocol(versions.max) as i32;
     }
+    parameters
 }
 
 fn validation_context(

@@ -242,8 +242,9 @@ fn service_of_another_zone_is_reached_through_all_its_ingresses() {
     }
     let rendered = render(&[&west_ingress(1), &west_shop("Available"), &client]);
     assert_noted(&rendered, "cross-zone traffic requires mTLS");
-    let rendered = render(&[&mesh(""), &west_shop("Available"), &client]);
-    assert_noted(&rendered, "has no ZoneIngress");
+    let lost = west_ingress(1) + "\nlabels: {torii.io/disconnected: 'true'}";
+    let rendered = render(&[&mesh(""), &lost, &west_shop("Available"), &client]);
+    assert_noted(&rendered, "has no connected ZoneIngress");
 }
 
 #[test]

@@ -16,7 +16,8 @@ use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::json_kind::JsonKind as _;
-use torii_resource::kinds::mesh_external_service::{ExternalSanType, ExternalTlsVersions};
+use torii_resource::kinds::mesh_external_service::ExternalSanType;
+use torii_resource::kinds::mesh_tls::MeshTlsVersions;
 use torii_resource::kinds::{ExternalService, MeshExternalService};
 use torii_resource::tags::{EXTERNAL_SERVICE, Tags};
 
@@ -234,7 +235,7 @@ fn originate_tls(
     Ok(ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
-        versions: ExternalTlsVersions::default(),
+        versions: MeshTlsVersions::default(),
         validation: Some(ir::ServerValidation {
             ca: ca.map(|ca| ir::SecretString::new(ca.as_str())),
             subject_name: (!tls.skip_hostname_verification).then(|| subject_name.to_owned()),

@@ -67,7 +67,7 @@ pub(super) fn no_endpoints_reason(
             "no ready endpoint in this zone, and cross-zone traffic requires mTLS: enable it in the Mesh"
         }
         TargetKind::MeshService if backend.is_remote => {
-            "the zone of the MeshService has no ZoneIngress with a usable advertised address"
+            "the zone of the MeshService has no connected ZoneIngress with a usable advertised address"
         }
         TargetKind::MeshService if inbounds.unwrap_or_default() == 0 => {
             "no Dataplane matches the MeshService's selector and has an inbound with the port's targetPort"

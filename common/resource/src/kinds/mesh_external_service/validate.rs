@@ -2,10 +2,8 @@
 
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 
-use super::{
-    ExternalTls, ExternalTlsVersion, ExternalVerification, ExternalVerificationMode,
-    MeshExternalServiceSpec,
-};
+use super::{ExternalTls, ExternalVerification, ExternalVerificationMode, MeshExternalServiceSpec};
+use crate::kinds::mesh_tls::MeshTlsVersion;
 use crate::validation::{is_host, is_ip, port_in_range};
 use crate::violation::Violations;
 
@@ -42,7 +40,7 @@ pub(super) fn check(spec: &MeshExternalServiceSpec, violations: &mut Violations)
 
 fn check_tls(tls: &ExternalTls, violations: &mut Violations) {
     let versions = tls.version.unwrap_or_default();
-    if versions.max != ExternalTlsVersion::Auto && versions.min > versions.max {
+    if versions.max != MeshTlsVersion::Auto && versions.min > versions.max {
         violations.add("spec.tls.version.min", "min version must be lower than max");
     }
     let Some(settings) = &tls.verification else {

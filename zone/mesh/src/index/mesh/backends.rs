@@ -40,7 +40,7 @@ impl MeshIndex {
         let (new, result) = split_result(resource.map(decode));
         let (new, ports) = new.unzip();
         let tables = &mut self.tables;
-        (tables.mesh_services).put((key, kind), new, tables.catalog.ports_of(key));
+        (tables.mesh_services).put((key, kind), new, tables.catalog.ports_of(key), &tables.zone);
         if tables.catalog.put(key, ports.unwrap_or_default()) {
             self.target_refs.catalog_changed = true;
             self.backend_changes.services.insert(key.name.clone());

@@ -74,8 +74,7 @@ impl<'a> BackendInputs<'a> {
         type Preference = (bool, bool);
         let mut by_address: BTreeMap<(&str, u32), (Preference, &IndexedInbound)> = BTreeMap::new();
         for (key, member) in members {
-            let is_local = member.remote_zone(&self.context.zone).is_none();
-            let Some(spec) = member.mesh_service().filter(|_| is_local) else {
+            let Some(spec) = member.mesh_service() else {
                 continue;
             };
             let Some(target) = spec.ports.iter().find(|other| other.port == port.port) else {

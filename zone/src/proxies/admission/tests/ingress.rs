@@ -7,6 +7,7 @@ use tonic::Code;
 
 use torii_mesh::ProxyId;
 use torii_proto::envoy::google::protobuf::{Value, value::Kind};
+use torii_resource::meta::label;
 use torii_runtime::clock;
 
 use super::{APPLICATION, Call, admit, apply_text, call, register, stop_gracefully};
@@ -135,6 +136,14 @@ async fn operator_created_ingress_advertises_nothing_after_proxy_stops() {
     zone.wait_until(|| services() == 1).await;
     stop_gracefully(&zone, stream);
     zone.wait_until(|| services() == 0).await;
+    let is_labeled = || {
+        let view = zone.store.view();
+        let stored = view.get(&ProxyId::ingress("in").key()).unwrap();
+        stored.label(label::DISCONNECTED).is_some()
+    };
+    assert!(is_labeled());
+    let _reconnected = admit(&zone, &call).await.unwrap();
+    zone.wait_until(|| services() == 1 && !is_labeled()).await;
     zone.shutdown().await;
 }
 
