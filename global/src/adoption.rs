@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{Extension, Json};
 use torii_api::inspect::InsightSnapshot as _;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect};
-use torii_api_types::adoption::ZoneAdoption;
+use torii_api_types::adoption::{AdoptionChange, AdoptionEffect, ZoneAdoption};
 use torii_auth::rbac::Action;
 use torii_runtime::blocking_pool;
 use utoipa_axum::routes;
@@ -64,6 +64,16 @@ async fn review(state: &GlobalRouteState, name: &str) -> Result<ZoneAdoption, Pr
     let view = state.store.linearizable().await?;
     let zone = state.zones().into_iter().find(|zone| zone.name == name);
     let zone = zone.ok_or_else(|| Problem::not_found("Zone not found"))?;
-    let review = move || inspect::adoption::review(&view, &zone);
+    let review = move || {
+        let mut review = inspect::adoption::review(&view, &zone);
+        if review.held && zones::has_only_defaults(&view) {
+            review.changes.push(AdoptionChange {
+                effect: AdoptionEffect::Weakened,
+                resource: "Mesh default".to_owned(),
+                reason: "nothing has been imported. The zone would get only the first-start Mesh, which has no mTLS and allows all traffic".to_owned(),
+            });
+        }
+        review
+    };
     Ok(blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, review).await?)
 }

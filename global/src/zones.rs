@@ -32,7 +32,7 @@ mod zone_type;
 mod zone_view;
 
 pub(crate) use encode::Encoder;
-pub(crate) use hold::{adopt, report_hold};
+pub(crate) use hold::{adopt, has_only_defaults, report_hold};
 pub(crate) use mesh_placement::{
     create_marker, may_end_placement, placement_keys, reconcile_placements,
 };

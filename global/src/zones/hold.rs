@@ -4,18 +4,21 @@
 //! A Kuma zone treats the first response of each type as the complete set and deletes everything
 //! else, and it never reports what it received from a global control plane. It does report its
 //! proxies, and a proxy needs a Mesh. A zone that has proxies before this control plane has sent it
-//! anything therefore has configuration to lose.
+//! anything therefore has configuration to lose. A zone without proxies may have just restarted with
+//! the memory store while its Envoys keep running, so it never gets the bare first-start defaults.
 
 use bytes::Bytes;
 use tonic::Status;
 
 use torii_api_types::status::ReportedZone;
-use torii_resource::kinds::Dataplane;
+use torii_resource::kinds::{Config, Dataplane, Mesh, Zone};
 use torii_resource::meta::label;
-use torii_resource::{Kind as _, Resource, ResourceKey};
+use torii_resource::registry::KINDS;
+use torii_resource::{Access, Kind as _, Resource, ResourceKey, Scope};
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal, Store, View};
 
 use super::{recovery, zone_type};
+use crate::cluster::CLUSTER_ID;
 
 /// Kind of the records. It is not in the kind registry, so the records appear in backups and the
 /// audit log but not in any API. A restore does not preserve them: a zone that the backup does not
@@ -23,11 +26,13 @@ use super::{recovery, zone_type};
 const RECORD_KIND: &str = "ZoneAdoption";
 /// The label of a record that holds its state.
 const STATE_LABEL: &str = "state";
+/// The label of a record that holds the creation time of its Zone.
+const ZONE_CREATED_LABEL: &str = "zone-created";
 
 /// Whether a Kuma zone receives resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HoldState {
-    /// The zone has not yet reported whether it has proxies.
+    /// The zone has not reported any proxies, and has not been released yet.
     Unchecked,
     /// The zone came with proxies.
     Held,
@@ -63,10 +68,33 @@ fn record_key(zone: &str) -> ResourceKey {
     ResourceKey::new(RECORD_KIND, "", zone)
 }
 
-/// Returns the state of a zone, or `None` if it never connected as a Kuma zone.
+fn zone_created(view: &View, zone: &str) -> String {
+    let zone = view.get(&ResourceKey::of::<Zone>("", zone));
+    zone.map_or_else(String::new, |zone| zone.created.time.to_string())
+}
+
+/// Returns the state of a zone, or `None` if it never connected as a Kuma zone. A zone whose Zone
+/// was deleted since is unchecked again.
 pub(super) fn state(view: &View, zone: &str) -> Option<HoldState> {
     let record = view.get(&record_key(zone))?;
-    Some(HoldState::from_record(record))
+    Some(match record.label(ZONE_CREATED_LABEL) {
+        Some(created) if created == zone_created(view, zone) => HoldState::from_record(record),
+        _ => HoldState::Unchecked,
+    })
+}
+
+/// Returns whether the meshes and their policies are still those of the first start, which have no
+/// mTLS and allow all traffic.
+pub(crate) fn has_only_defaults(view: &View) -> bool {
+    let cluster_id = view.get(&ResourceKey::of::<Config>("", CLUSTER_ID));
+    let first_start = cluster_id.map(|config| config.created.revision);
+    let kinds = KINDS.iter().map(|kind| &kind.descriptor);
+    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
+    let mut meshes = view.list(Mesh::DESCRIPTOR.name).peekable();
+    meshes.peek().is_some()
+        && (meshes.chain(kinds.flat_map(|kind| view.list(kind.name))))
+            .filter(|resource| resource.label(label::ORIGIN) != Some("zone"))
+            .all(|resource| Some(resource.modified.revision) == first_start)
 }
 
 /// Returns the write that sets the state, on the condition that the record is as in `view`.
@@ -78,7 +106,11 @@ fn set_state(view: &View, zone: &str, state: HoldState) -> Change {
         }),
         key,
         op: Op::Put {
-            labels: [(STATE_LABEL.to_owned(), state.name().to_owned())].into(),
+            labels: [
+                (STATE_LABEL.to_owned(), state.name().to_owned()),
+                (ZONE_CREATED_LABEL.to_owned(), zone_created(view, zone)),
+            ]
+            .into(),
             spec: Bytes::new(),
             created: None,
         },
@@ -126,12 +158,8 @@ pub(super) async fn register(store: &Store, zone: &str) -> Result<(), Status> {
     registered.map_err(|error| Status::unavailable(error.to_string()))
 }
 
-/// Returns the write that makes a known Kuma zone count as new, for when its Zone was deleted.
-pub(super) fn reset(view: &View, zone: &str) -> Option<Change> {
-    state(view, zone).map(|_| set_state(view, zone, HoldState::Unchecked))
-}
-
-/// Holds or releases an unchecked zone, depending on whether it has proxies.
+/// Holds or releases an unchecked zone, depending on whether it has proxies. It stays unchecked if
+/// it has none and this control plane [`has_only_defaults`].
 ///
 /// # Errors
 /// Fails if the change cannot be committed.
@@ -145,11 +173,28 @@ pub(super) async fn record_proxies(
         false => HoldState::Attached,
     };
     let by = format!("zone {zone}");
-    let changed = transition(store, zone, &by, |_, state| {
-        (state == Some(HoldState::Unchecked)).then_some(next)
+    let changed = transition(store, zone, &by, |view, state| {
+        let is_unchecked = state == Some(HoldState::Unchecked);
+        (is_unchecked && (has_proxies || !has_only_defaults(view))).then_some(next)
     });
     if changed.await? && has_proxies {
         tracing::warn!(%zone, "holding a Kuma zone that has configuration from another control plane; run `torii global adopt-zone`");
+    }
+    Ok(())
+}
+
+/// Releases a zone that has reported no proxies, once an operator has written a Mesh or a policy.
+/// Returns as soon as the zone is no longer unchecked.
+///
+/// # Errors
+/// Fails if the change cannot be committed.
+pub(super) async fn release_when_configured(store: &Store, zone: &str) -> Result<(), StoreError> {
+    let mut watch = store.watch(store.view().revision());
+    while state(&store.view(), zone) == Some(HoldState::Unchecked) {
+        record_proxies(store, zone, false).await?;
+        if watch.next().await.is_none() {
+            break;
+        }
     }
     Ok(())
 }
@@ -192,6 +237,9 @@ pub(crate) fn report_hold(view: &View, zone: &mut ReportedZone) {
     let cause = match state(view, name) {
         _ if zone.kind == "torii" || zone_type::was_torii(view, name) => return,
         Some(HoldState::Held) => "it has configuration from another control plane",
+        Some(HoldState::Unchecked) if has_only_defaults(view) => {
+            "this global control plane has only its first-start defaults; import or write your resources first"
+        }
         Some(HoldState::Unchecked) => "it has not yet reported whether it has proxies",
         _ => return,
     };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tonic::Status;
 
 use torii_kds::insights::InsightKind;
@@ -30,6 +30,8 @@ pub(super) struct KumaProxies<'a> {
     zone: &'a str,
     origin: &'a SyncOrigin,
     queue: mpsc::Sender<ReceiverRequest>,
+    /// Notified if the zone connects without proxies.
+    is_empty: &'a Notify,
     has_dataplane_response: bool,
     /// Reports by their ID, which contains the name of the proxy on this control plane.
     reports: BTreeMap<String, ProxyReport>,
@@ -41,12 +43,14 @@ impl<'a> KumaProxies<'a> {
         zone: &'a str,
         origin: &'a SyncOrigin,
         queue: mpsc::Sender<ReceiverRequest>,
+        is_empty: &'a Notify,
     ) -> Self {
         Self {
             zones,
             zone,
             origin,
             queue,
+            is_empty,
             has_dataplane_response: false,
             reports: BTreeMap::new(),
         }
@@ -77,6 +81,7 @@ impl<'a> KumaProxies<'a> {
         if count == 0 {
             let released = hold::record_proxies(&self.zones.store, self.zone, false).await;
             released.map_err(|error| Status::unavailable(error.to_string()))?;
+            self.is_empty.notify_one();
         }
         if count > MAX_PROXIES {
             tracing::warn!(

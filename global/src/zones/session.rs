@@ -12,7 +12,6 @@ use torii_runtime::clock;
 use torii_store::{Error as StoreError, Proposal};
 
 use super::authn::AuthenticatedZone;
-use super::hold;
 use super::registry::StreamRegistration;
 use super::state::KdsServerState;
 
@@ -31,7 +30,6 @@ pub(super) async fn ensure_zone(zones: &KdsServerState, name: &str) -> Result<()
         let mut proposal = Proposal::default();
         if view.get(&zone.key).is_none() {
             proposal.changes.push(system_change::create(zone.clone()));
-            proposal.changes.extend(hold::reset(view, name));
         }
         (vec![proposal], ())
     });

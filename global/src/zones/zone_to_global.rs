@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::{Stream, TryStreamExt as _, stream};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tonic::{Status, Streaming};
 
 use torii_kds::fencing::GlobalFence;
@@ -81,8 +81,9 @@ async fn receive(
             slot.release();
         }
     });
+    let is_empty = Notify::new();
     let kuma_proxies = (client.headers.process.is_none())
-        .then(|| KumaProxies::new(zones, &client.zone, &origin, queue.clone()));
+        .then(|| KumaProxies::new(zones, &client.zone, &origin, queue.clone(), &is_empty));
     let responses = Box::pin(without_insights(responses, kuma_proxies));
     let view = match zones.store.linearizable().await {
         Ok(view) => view,
@@ -100,8 +101,13 @@ async fn receive(
     let receiving = driver::run_receiver(receiver, responses, queue, controls, store, |pending| {
         tracing::warn!(zone = %client.zone, %pending, "unexpected pending approval; fencing is disabled on the global control plane");
     });
+    let releasing = async {
+        is_empty.notified().await;
+        hold::release_when_configured(&zones.store, &client.zone).await
+    };
     tokio::select! {
         reason = receiving => reason.status(),
+        Err(error) = releasing => Status::unavailable(error.to_string()),
         never = slot.expire(&client.zone) => match never {},
     }
 }

@@ -50,15 +50,15 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     .unwrap();
     torii(&["status", "--check"], "").await.unwrap_err();
     let apply = ["apply", "-f", "-", "--wait=1s"];
-    let failure = torii(&apply, "{type: Mesh, name: late}").await.unwrap_err();
+    let failure = torii(&apply, "{type: Timeout, name: late, sources: [{match: {kuma.io/service: a}}], destinations: [{match: {kuma.io/service: b}}], conf: {connectTimeout: 1s}}").await.unwrap_err();
     assert!(failure.contains("adopt-zone east"), "{failure}");
 
     let accept = ["global", "adopt-zone", ZONE, "--accept", "-o", "json"];
     let accepted: Value = serde_json::from_str(&torii(&accept, "").await.unwrap()).unwrap();
     assert_eq!(accepted["held"], true);
-    let meshes = subscriber.next_of_kind("Mesh").await.resources;
-    let has_late = meshes.iter().any(|mesh| mesh.name == "late.");
-    assert!(has_late, "a response preceded the adoption: {meshes:?}");
+    let timeouts = subscriber.next_of_kind("Timeout").await.resources;
+    let has_late = timeouts.iter().any(|it| it.name.starts_with("late-"));
+    assert!(has_late, "a response preceded the adoption: {timeouts:?}");
     let status = torii(&["status", "-o", "json"], "").await.unwrap();
     assert!(!status.contains("adopt-zone"), "{status}");
     playground.stop().await;

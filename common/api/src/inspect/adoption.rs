@@ -23,9 +23,9 @@ const PERMISSION: &str = "MeshTrafficPermission";
 
 /// What no review can determine.
 const UNKNOWN: [&str; 3] = [
-    "A Kuma zone does not report the resources that it has from its previous control plane. It deletes each one that is missing here, such as a Deny rule, a route or a Secret.",
+    "A Kuma zone does not report the resources that it has from its previous control plane. It deletes each one that is missing here, such as a Deny rule, a MeshTLS, a MeshPassthrough, a route or a Secret.",
     "It does not report listeners, the mTLS mode, its CA or its token signing keys either, so changes to them are not listed.",
-    "To check all of this, compare the previous control plane with this one: `torii migrate --from URL --dry-run` must find nothing to import.",
+    "To check all of this, compare the previous control plane with this one: `torii migrate --from URL --dry-run` must report that each imported resource is already in Torii.",
 ];
 
 /// Reviews a zone. The review of a zone that is not held has only its name.
@@ -84,14 +84,17 @@ fn change(effect: AdoptionEffect, key: &ResourceKey, reason: &str) -> AdoptionCh
     }
 }
 
-/// Counts the resources of a mesh that were written at this control plane, except Secrets.
+/// Counts the resources of a mesh that were written at this control plane, except Secrets and
+/// shadow policies.
 fn count_resources(view: &View, mesh: &str) -> BTreeMap<String, usize> {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
     let counts = kinds.filter_map(|kind| {
         let resources = view.list_in(kind.name, mesh);
         let own = resources.filter(|resource| resource.label(label::ORIGIN) != Some("zone"));
-        let count = own.count();
+        let count = own
+            .filter(|it| it.label(label::EFFECT) != Some("shadow"))
+            .count();
         (count > 0).then(|| (kind.name.to_owned(), count))
     });
     counts.collect()

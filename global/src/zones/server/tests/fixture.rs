@@ -54,6 +54,14 @@ impl Fixture {
     }
 
     pub(super) async fn with_limits(sync_limits: SyncLimits) -> Self {
+        Self::with_first_start(sync_limits, Vec::new()).await
+    }
+
+    /// Commits `changes` together with the cluster ID, as the first start does.
+    pub(super) async fn with_first_start(
+        sync_limits: SyncLimits,
+        mut changes: Vec<Change>,
+    ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config = torii_store::StoreConfig::single("n1", dir.path());
         let store = Store::open(config, None).await.unwrap();
@@ -90,10 +98,10 @@ impl Fixture {
         let config = ConfigSpec {
             config: "cluster".to_owned(),
         };
-        let changes = vec![
+        changes.extend([
             create(Resource::new::<Config>("", CLUSTER_ID, &config)),
             create_secret(TokenFamily::Zone.signing_key(1), &KEY.to_pem().unwrap()),
-        ];
+        ]);
         fixture.commit(changes).await;
         fixture
     }

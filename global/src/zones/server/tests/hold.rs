@@ -7,6 +7,7 @@ use torii_resource::{Resource, ResourceKey};
 use super::fixture::{Downstream, Fixture, Upstream};
 use crate::zones::adopt;
 use crate::zones::hold::{HoldState, state};
+use crate::zones::sync_limit::SyncLimits;
 
 fn hold_state(fixture: &Fixture) -> Option<HoldState> {
     state(&fixture.zones.store.view(), "east")
@@ -61,6 +62,21 @@ async fn zone_without_proxies_is_released_and_stays_released() {
     assert_eq!(downstream.next().await.unwrap().type_url, "Mesh");
     Upstream::open(&fixture).await.send_proxies(&["web"]).await;
     assert_eq!(hold_state(&fixture), Some(HoldState::Attached));
+    fixture.shutdown().await;
+}
+
+/// A zone with the memory store restarts without proxies, although its Envoys keep running.
+#[tokio::test]
+async fn zone_without_proxies_waits_while_global_has_only_defaults() {
+    let mesh = Resource::new::<Mesh>("", "default", &kuma::Mesh::default());
+    let fixture = Fixture::with_first_start(SyncLimits::default(), vec![create(mesh)]).await;
+    let mut downstream = Downstream::open_unknown_kuma(&fixture, "Mesh").await;
+    let mut upstream = Upstream::open(&fixture).await;
+    upstream.send_proxies(&[]).await;
+    assert!(fence_reason(&fixture).contains("first-start defaults"));
+    create_mesh(&fixture, "imported").await;
+    assert_eq!(downstream.next().await.unwrap().resources.len(), 2);
+    assert_eq!(fence_reason(&fixture), "");
     fixture.shutdown().await;
 }
 
