@@ -10,7 +10,7 @@ use torii_local::wait_until;
 use super::{KUMA_API, gateway_dataplane, gateway_resources, kuma_dp, with_kuma};
 use crate::DEADLINE;
 use crate::sidecar_host::{KUMA_ZONE, SidecarHost, ZONE, wait_for_response};
-use crate::transparent_proxy::{curl, run_command};
+use crate::transparent_proxy::{curl, proxy_command, run_command};
 
 const KUMA_GLOBAL_API: &str = "http://127.0.0.1:7681";
 const KUMA_GLOBAL_KDS: &str = "127.0.0.1:7685";
@@ -180,8 +180,6 @@ async fn kuma_global_inspects_proxy_of_torii_zone() {
     with_kuma(
         "global::kuma_global_inspects_proxy_of_torii_zone",
         async |host| {
-            // The token needs Torii's signing key, so the proxy connects before the zone moves.
-            host.start_torii_agent("web", SIDECAR).await;
             start_kuma_global(host).await;
             let zone = &host.playground.zone(ZONE).unwrap().control_plane;
             zone.set_flag("--global-address", "grpcs://localhost:7685");
@@ -190,6 +188,24 @@ async fn kuma_global_inspects_proxy_of_torii_zone() {
                 host.file("global/kuma-cp.crt").to_str().unwrap(),
             );
             zone.restart().await.unwrap();
+            let accepted = wait_until("the zone syncs from Kuma", DEADLINE, || async {
+                let torii = |arguments| host.playground.torii_in(ZONE, arguments, "");
+                let listed = torii(&["get", "meshtrafficpermissions"]).await;
+                if listed.is_ok_and(|listed| listed.contains("deny-client")) {
+                    return Ok(());
+                }
+                Err(format!("{:?}", torii(&["zone", "accept-global"]).await))
+            });
+            accepted.await.unwrap();
+            let mut agent = proxy_command();
+            agent
+                .arg(host.zone_flag())
+                .args(host.dataplane_flags("web", SIDECAR).await);
+            // The zone now verifies tokens with Kuma's key.
+            let token =
+                "generate dataplane-token --name=web --tag=kuma.io/service=web --valid-for=1h";
+            std::fs::write(host.file("web.token"), kumactl(host, token).unwrap()).unwrap();
+            host.start("web", agent);
             check_inspection(host).await;
         },
     )
