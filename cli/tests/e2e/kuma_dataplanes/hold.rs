@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use torii_local::{Playground, wait_until};
+use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 
 use super::{FakeZone, NAMES, ZONE, connect, first_responses, wait_for_dataplanes};
 use crate::https::admin_client;
@@ -35,6 +36,8 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     .await
     .unwrap();
     let subscriptions = messages(&kds, "GlobalToZoneSync", "client->server").map(message);
+    let subscriptions = subscriptions
+        .filter(|it: &DeltaDiscoveryRequest| ["Mesh", "Timeout"].contains(&it.type_url.as_str()));
     let mut subscriber =
         FakeKumaZone::subscribe(&playground, &subscriptions.collect::<Vec<_>>()).await;
     let review = torii(&["global", "adopt-zone", ZONE], "").await.unwrap();
