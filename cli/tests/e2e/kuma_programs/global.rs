@@ -54,7 +54,6 @@ async fn start_kuma_global(host: &mut SidecarHost) {
         &format!("config control-planes add --name=kuma {address}"),
     )
     .unwrap();
-    // Kuma's gateway would otherwise need an egress for the ExternalService.
     let gateway = gateway_resources("default", "{port: 8080, protocol: HTTP}");
     let file = host.file("kuma.yaml");
     std::fs::write(&file, format!("{MESH}\n---\n{DENY}\n---\n{gateway}")).unwrap();
@@ -166,6 +165,14 @@ async fn moved_zone_keeps_gateway_and_deny_until_adopted() {
         assert!(curl("http://127.0.0.1:8080/").contains("outside"));
         let kept = curl(&permissions);
         assert!(kept.contains("deny-client") && !kept.contains("imported"), "{kept}");
+
+        let proxy = wait_for_line(host, "inspect dataplanes", &["service=web"]).await;
+        let proxy = format!("default/{}", proxy.split_whitespace().nth(1).unwrap());
+        let inspect = ["inspect", "proxy", &proxy, "--type=policies"];
+        let values = host.playground.torii(&inspect, "").await.unwrap();
+        assert!(values.contains("deny-client") && values.contains("Deny"), "{values}");
+        let new_api = "inspect meshtrafficpermission deny-client --new-api";
+        wait_for_line(host, new_api, &["Dataplane", "web-"]).await;
 
         host.playground.torii(&adopt, "").await.unwrap();
         wait_for_response(curl, &[&permissions], "imported").await;
