@@ -41,6 +41,7 @@ mod load;
 mod login;
 mod maintenance;
 mod members;
+mod mesh_passthrough;
 mod metrics;
 mod migrate;
 mod name_conflicts;
