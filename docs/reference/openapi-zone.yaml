@@ -1864,10 +1864,9 @@ paths:
     get:
       tags:
       - Inspection
-      summary: Lists the `targetRef` rules of a Dataplane.
-      description: |-
-        The list is empty, because Kuma's `targetRef` policies have no effect in Torii. `kumactl` 2.4
-        requests it together with the policies.
+      summary: >-
+        Returns an empty list of rules for `kumactl` 2.4, which requests it together
+        with the policies.
       operationId: listDataplaneRules
       parameters:
       - $ref: "#/components/parameters/meshInPath"
@@ -8929,6 +8928,80 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  "/meshes/{mesh}/{kind}/{name}/-resources/dataplanes":
+    get:
+      tags:
+      - Inspection
+      summary: Lists the names and labels of the Dataplanes that a policy or route applies to.
+      operationId: listPolicyDataplaneNamesForKumactl
+      parameters:
+      - $ref: "#/components/parameters/meshInPath"
+      - $ref: "#/components/parameters/nameInPath"
+      - name: kind
+        in: path
+        description: Plural of the kind, such as `retries`.
+        required: true
+        schema:
+          type: string
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: All Dataplanes.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ResourceList_ResourceMetadata"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The kind, the policy or its mesh does not exist.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/meshes/{mesh}/{kind}/{name}/_resources/dataplanes":
+    get:
+      tags:
+      - Inspection
+      summary: Lists the names and labels of the Dataplanes that a policy or route applies to.
+      operationId: listPolicyDataplaneNames
+      parameters:
+      - $ref: "#/components/parameters/meshInPath"
+      - $ref: "#/components/parameters/nameInPath"
+      - name: kind
+        in: path
+        description: Plural of the kind, such as `retries`.
+        required: true
+        schema:
+          type: string
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: All Dataplanes.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ResourceList_ResourceMetadata"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The kind, the policy or its mesh does not exist.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   "/meshes/{mesh}/{kind}/{name}/dataplanes":
     get:
       tags:
@@ -10663,6 +10736,41 @@ paths:
                 $ref: "#/components/schemas/ProblemDocument"
         "503":
           $ref: "#/components/responses/Unavailable"
+  "/torii/proxies/{mesh}/{name}/policies":
+    get:
+      tags:
+      - Inspection
+      summary: >-
+        Lists the values that targetRef policies give a Dataplane, and the policy that
+        set each.
+      operationId: listProxyPolicyValues
+      parameters:
+      - $ref: "#/components/parameters/meshInPath"
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The values.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: "#/components/schemas/PolicyValue"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The Dataplane or its mesh does not exist.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /torii/resources:
     put:
       tags:
@@ -11499,7 +11607,7 @@ paths:
     get:
       tags:
       - Inspection
-      summary: Lists ZoneEgresses with their connection state. Kuma zones do not report it.
+      summary: Lists ZoneEgresses with their connection state.
       operationId: listZoneEgressOverviews
       parameters:
       - $ref: "#/components/parameters/consistency"
@@ -11871,7 +11979,7 @@ paths:
     get:
       tags:
       - Inspection
-      summary: Lists ZoneEgresses with their connection state. Kuma zones do not report it.
+      summary: Lists ZoneEgresses with their connection state.
       operationId: listZoneEgressOverviewsLegacy
       parameters:
       - $ref: "#/components/parameters/consistency"
@@ -11931,7 +12039,7 @@ paths:
     get:
       tags:
       - Inspection
-      summary: Lists ZoneIngresses with their connection state. Kuma zones do not report it.
+      summary: Lists ZoneIngresses with their connection state.
       operationId: listZoneIngressOverviewsLegacy
       parameters:
       - $ref: "#/components/parameters/consistency"
@@ -11954,7 +12062,7 @@ paths:
     get:
       tags:
       - Inspection
-      summary: Lists ZoneIngresses with their connection state. Kuma zones do not report it.
+      summary: Lists ZoneIngresses with their connection state.
       operationId: listZoneIngressOverviews
       parameters:
       - $ref: "#/components/parameters/consistency"
@@ -12629,7 +12737,7 @@ components:
       properties:
         version:
           type: string
-          description: Always `unknown`.
+          description: Version of `kuma-dp` or `torii dp run`, or `unknown`.
         kumaCpCompatible:
           type: boolean
           description: Always true.
@@ -13440,7 +13548,7 @@ components:
       properties:
         route:
           type: string
-          description: Name of the MeshGatewayRoute.
+          description: Name of the route.
         destinations:
           type: array
           items:
@@ -13772,6 +13880,11 @@ components:
           description: |-
             The TrafficRoute and rule that apply. `None` if the connection goes directly to the
             hostname's service.
+        limits:
+          oneOf:
+          - $ref: "#/components/schemas/RequestLimits"
+            description: The timeouts and retries of an HTTP request, if a targetRef policy sets any.
+          - type: "null"
         outcome:
           $ref: "#/components/schemas/OutboundOutcome"
           description: Outcome of the request.
@@ -13799,6 +13912,25 @@ components:
             type: string
             enum:
             - sent
+      - type: object
+        description: The sidecar responds with a redirect.
+        required:
+        - status
+        - location
+        - kind
+        properties:
+          status:
+            type: integer
+            format: int32
+            description: The response status.
+            minimum: 0
+          location:
+            type: string
+            description: Value of the `Location` header.
+          kind:
+            type: string
+            enum:
+            - redirected
       - type: object
         description: The request bypasses the mesh.
         required:
@@ -13893,6 +14025,42 @@ components:
               $ref: "#/components/schemas/ResourceMetadata"
           propertyNames:
             type: string
+    PolicyValue:
+      type: object
+      description: A value that `targetRef` policies give a proxy, and the policy that set it.
+      required:
+      - part
+      - traffic
+      - kind
+      - field
+      - value
+      - policy
+      - policyField
+      properties:
+        part:
+          type: string
+          description: "`proxy`, `inbound :PORT` or `listener HOSTNAME:PORT`."
+        traffic:
+          type: string
+          description: |-
+            The traffic that the value applies to, such as `from all` or `to MeshService web:80`. Empty
+            if the kind has one configuration for the whole part.
+        kind:
+          type: string
+          description: Kind of the policy.
+        field:
+          type: string
+          description: Path of the value in the merged configuration, such as `http.requestTimeout`.
+        value:
+          description: The value. `null` for a MeshProxyPatch, which can contain private keys.
+        policy:
+          type: string
+          description: Name of the policy that set the value.
+        policyField:
+          type: string
+          description: >-
+            Path of the value in that policy, such as
+            `spec.to[0].default.http.requestTimeout`.
     ProblemCategory:
       type: string
       description: What a problem is about.
@@ -13953,6 +14121,37 @@ components:
           items:
             $ref: "#/components/schemas/ProblemCause"
           description: The same as `invalid_parameters`, for older clients.
+    ProxyCertificateInsight:
+      type: object
+      description: The mTLS certificate of a Dataplane.
+      required:
+      - certificateExpirationTime
+      - lastCertificateRegeneration
+      - certificateRegenerations
+      - issuedBackend
+      - supportedBackends
+      properties:
+        certificateExpirationTime:
+          type: string
+          format: date-time
+          description: When the certificate expires.
+        lastCertificateRegeneration:
+          type: string
+          format: date-time
+          description: When the certificate was issued.
+        certificateRegenerations:
+          type: integer
+          format: int32
+          description: Number of certificates that the proxy has received.
+          minimum: 0
+        issuedBackend:
+          type: string
+          description: The mTLS backend that issued the certificate.
+        supportedBackends:
+          type: array
+          items:
+            type: string
+          description: The mTLS backends that the proxy trusts.
     ProxyConfig:
       type: object
       description: |-
@@ -14101,6 +14300,11 @@ components:
           items:
             $ref: "#/components/schemas/ProxySubscription"
           description: The current or last connection.
+        mTLS:
+          oneOf:
+          - $ref: "#/components/schemas/ProxyCertificateInsight"
+            description: The mTLS certificate, if the proxy has one.
+          - type: "null"
     ProxyState:
       type: string
       description: >-
@@ -14155,6 +14359,12 @@ components:
       - lds
       - rds
       properties:
+        lastUpdateTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          description: When the last response was sent.
         total:
           $ref: "#/components/schemas/ResponseCounts"
           description: Counters for all xDS types.
@@ -14505,8 +14715,8 @@ components:
         fenceReason:
           type: string
           description: |-
-            Why the zone rejects updates from the global control plane or holds them for approval. Empty
-            if it does not.
+            Why the zone rejects updates from the global control plane or holds them for approval, or
+            why a Kuma zone is held. Otherwise empty.
         error:
           type: string
           description: >-
@@ -14602,6 +14812,20 @@ components:
           - string
           - "null"
           description: Description of the injected faults and the policy that sets them.
+        upstream:
+          type: array
+          items:
+            type: string
+          description: |-
+            Descriptions of the request hash, and of the circuit breakers, health checks and load
+            balancing that targetRef policies give the backends.
+        setBy:
+          type: array
+          items:
+            type: string
+          description: >-
+            The items of targetRef policies that set these values, each with its fields
+            that apply.
     RequestOutcome:
       oneOf:
       - type: object
@@ -14798,6 +15022,60 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    ResourceList_ResourceMetadata:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            type: object
+            description: A resource without its spec.
+            required:
+            - type
+            - name
+            - creationTime
+            - modificationTime
+            properties:
+              type:
+                type: string
+                description: Resource kind.
+              mesh:
+                type:
+                - string
+                - "null"
+                description: Mesh of the resource. Absent for global-scoped kinds.
+              name:
+                type: string
+                description: Resource name.
+              creationTime:
+                type: string
+                format: date-time
+                description: When the resource was created.
+              modificationTime:
+                type: string
+                format: date-time
+                description: When the resource was last changed.
+              labels:
+                type: object
+                description: Labels of the resource.
+                additionalProperties:
+                  type: string
+                propertyNames:
+                  type: string
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     ResourceList_ServiceInsight:
       type: object
       description: One page of a list.
@@ -14988,15 +15266,23 @@ components:
             type: string
     ResponseCounts:
       type: object
-      description: xDS response counters.
+      description: xDS response counters, as decimal strings. A counter that is zero is absent.
       properties:
+        responsesSent:
+          type:
+          - string
+          - "null"
+          description: Number of responses sent to Envoy.
+        responsesAcknowledged:
+          type:
+          - string
+          - "null"
+          description: Number of responses that Envoy acknowledged.
         responsesRejected:
           type:
           - string
           - "null"
-          description: >-
-            Number of updates that Envoy currently rejects, as a decimal string. Absent if
-            there are none.
+          description: Number of responses that Envoy rejected.
     ResponseSource:
       type: string
       description: The origin of a local reply.
@@ -17516,19 +17802,72 @@ components:
         spec:
           type: object
           properties:
-            template:
-              type: string
             selector:
               type:
               - object
               - "null"
+              properties:
+                meshService:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    matchLabels:
+                      type:
+                      - object
+                      - "null"
+                      additionalProperties:
+                        type: string
+                      description: Labels that a resource must all have, with exactly these values.
+                  description: Selects MeshServices.
+                meshExternalService:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    matchLabels:
+                      type:
+                      - object
+                      - "null"
+                      additionalProperties:
+                        type: string
+                      description: Labels that a resource must all have, with exactly these values.
+                  description: Selects MeshExternalServices.
+                meshMultiZoneService:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    matchLabels:
+                      type:
+                      - object
+                      - "null"
+                      additionalProperties:
+                        type: string
+                      description: Labels that a resource must all have, with exactly these values.
+                  description: Selects MeshMultiZoneServices.
+              description: The services that get a hostname, in all meshes.
+            template:
+              type:
+              - string
+              - "null"
+              description: >-
+                The hostname. Can contain `{{ .DisplayName }}`, `{{ .Name }}`, `{{ .Namespace
+                }}`, `{{ .Mesh }}`, `{{ .Zone }}` and `{{ label "KEY" }}`.
             extension:
               type:
               - object
               - "null"
-          additionalProperties: false
-          required:
-          - template
+              properties:
+                type:
+                  type:
+                  - string
+                  - "null"
+                  description: Name of the extension.
+                config:
+                  description: Any configuration.
+              description: Settings for an extension of Kuma. Has no effect in Torii zones.
+          description: The spec of a HostnameGenerator.
       additionalProperties: false
       required:
       - type
@@ -17597,29 +17936,86 @@ components:
           type: object
           properties:
             clusterIPs:
-              type: array
-              items: {}
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: The addresses that Kubernetes allocated, one per IP family.
             externalIPs:
               type:
               - array
               - "null"
-              items: {}
+              items:
+                type: string
+              description: >-
+                The `externalIPs` and load balancer addresses that kube-proxy also routes to
+                the pods.
             ports:
-              type: array
-              items: {}
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  port:
+                    type: integer
+                    minimum: 0
+                    maximum: 65535
+                    description: The port that clients connect to.
+                  service:
+                    type: string
+                    description: The `kuma.io/service` tag of the inbounds behind the port.
+                required:
+                - port
+                - service
+                description: A TCP port of a Kubernetes Service.
+              description: The TCP ports.
             meshes:
               type:
               - array
               - "null"
-              items: {}
+              items:
+                type: string
+              description: The meshes of the selected pods that receive traffic through a sidecar.
             otherPods:
               type:
-              - number
+              - integer
               - "null"
-          additionalProperties: false
-          required:
-          - clusterIPs
-          - ports
+              minimum: 0
+              description: Number of selected pods that do not receive traffic through a sidecar.
+            meshServices:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  mesh:
+                    type: string
+                    description: Mesh of the Service.
+                  name:
+                    type: string
+                    description: Display name.
+                  namespace:
+                    type: string
+                    description: Namespace of the Service.
+                  labels:
+                    type: object
+                    additionalProperties:
+                      type: string
+                    description: Labels other than those that the zone computes.
+                  spec:
+                    description: The selector and the ports.
+                required:
+                - mesh
+                - name
+                - namespace
+                - labels
+                - spec
+                description: A MeshService derived from a Kubernetes Service (targetref §5.1).
+              description: The MeshServices that the zone creates unless `meshServices.mode` is `Disabled`.
+          description: The spec of a KubernetesService.
       additionalProperties: false
       required:
       - type
@@ -18031,6 +18427,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -18038,9 +18435,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies that log. Defaults to all.
             to:
               type:
               - array
@@ -18055,6 +18498,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -18062,11 +18506,242 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      backends:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Tcp
+                              - File
+                              - OpenTelemetry
+                              description: Which of the other fields applies.
+                            file:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                path:
+                                  type: string
+                                  description: The path, such as `/dev/stdout`.
+                                format:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Plain
+                                      - Json
+                                      description: Which of `plain` and `json` applies.
+                                    plain:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Text with Envoy's operators and Kuma's placeholders.
+                                    json:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: object
+                                        properties:
+                                          key:
+                                            type: string
+                                            description: The name.
+                                          value:
+                                            type: string
+                                            description: Text with Envoy's operators and Kuma's placeholders.
+                                        required:
+                                        - key
+                                        - value
+                                        description: A field of an entry.
+                                      description: The fields of a JSON object.
+                                    omitEmptyValues:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether a value that is not available is left out.
+                                  required:
+                                  - type
+                                  description: Defaults to Kuma's text format for the protocol.
+                              required:
+                              - path
+                              description: A file.
+                            tcp:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                address:
+                                  type: string
+                                  description: "`HOST:PORT`."
+                                format:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Plain
+                                      - Json
+                                      description: Which of `plain` and `json` applies.
+                                    plain:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Text with Envoy's operators and Kuma's placeholders.
+                                    json:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: object
+                                        properties:
+                                          key:
+                                            type: string
+                                            description: The name.
+                                          value:
+                                            type: string
+                                            description: Text with Envoy's operators and Kuma's placeholders.
+                                        required:
+                                        - key
+                                        - value
+                                        description: A field of an entry.
+                                      description: The fields of a JSON object.
+                                    omitEmptyValues:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether a value that is not available is left out.
+                                  required:
+                                  - type
+                                  description: Defaults to Kuma's text format for the protocol.
+                              required:
+                              - address
+                              description: A TCP server.
+                            openTelemetry:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                endpoint:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`."
+                                backendRef:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    kind:
+                                      type: string
+                                      description: The kind of the resource.
+                                    labels:
+                                      type:
+                                      - object
+                                      - "null"
+                                      additionalProperties:
+                                        type: string
+                                      description: >-
+                                        Labels that the resource must have, such as `kuma.io/display-name`. The oldest
+                                        match is used.
+                                  required:
+                                  - kind
+                                  description: A MeshOpenTelemetryBackend.
+                                attributes:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: object
+                                    properties:
+                                      key:
+                                        type: string
+                                        description: The name.
+                                      value:
+                                        type: string
+                                        description: Text with Envoy's operators and Kuma's placeholders.
+                                    required:
+                                    - key
+                                    - value
+                                    description: A field of an entry.
+                                  description: The attributes of a log record.
+                                body:
+                                  description: "The body of a log record: a format string or an OTLP `AnyValue`. Defaults to Kuma's text format for the protocol."
+                              description: An OpenTelemetry collector.
+                          required:
+                          - type
+                          description: A destination of access logs.
+                        description: >-
+                          Each backend gets every entry. An empty list in `to` turns off the logs of a
+                          broader item.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: The logs of outbound traffic, by destination.
             from:
               type:
               - array
@@ -18081,6 +18756,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -18088,17 +18764,477 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      backends:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Tcp
+                              - File
+                              - OpenTelemetry
+                              description: Which of the other fields applies.
+                            file:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                path:
+                                  type: string
+                                  description: The path, such as `/dev/stdout`.
+                                format:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Plain
+                                      - Json
+                                      description: Which of `plain` and `json` applies.
+                                    plain:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Text with Envoy's operators and Kuma's placeholders.
+                                    json:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: object
+                                        properties:
+                                          key:
+                                            type: string
+                                            description: The name.
+                                          value:
+                                            type: string
+                                            description: Text with Envoy's operators and Kuma's placeholders.
+                                        required:
+                                        - key
+                                        - value
+                                        description: A field of an entry.
+                                      description: The fields of a JSON object.
+                                    omitEmptyValues:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether a value that is not available is left out.
+                                  required:
+                                  - type
+                                  description: Defaults to Kuma's text format for the protocol.
+                              required:
+                              - path
+                              description: A file.
+                            tcp:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                address:
+                                  type: string
+                                  description: "`HOST:PORT`."
+                                format:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Plain
+                                      - Json
+                                      description: Which of `plain` and `json` applies.
+                                    plain:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Text with Envoy's operators and Kuma's placeholders.
+                                    json:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: object
+                                        properties:
+                                          key:
+                                            type: string
+                                            description: The name.
+                                          value:
+                                            type: string
+                                            description: Text with Envoy's operators and Kuma's placeholders.
+                                        required:
+                                        - key
+                                        - value
+                                        description: A field of an entry.
+                                      description: The fields of a JSON object.
+                                    omitEmptyValues:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether a value that is not available is left out.
+                                  required:
+                                  - type
+                                  description: Defaults to Kuma's text format for the protocol.
+                              required:
+                              - address
+                              description: A TCP server.
+                            openTelemetry:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                endpoint:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`."
+                                backendRef:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    kind:
+                                      type: string
+                                      description: The kind of the resource.
+                                    labels:
+                                      type:
+                                      - object
+                                      - "null"
+                                      additionalProperties:
+                                        type: string
+                                      description: >-
+                                        Labels that the resource must have, such as `kuma.io/display-name`. The oldest
+                                        match is used.
+                                  required:
+                                  - kind
+                                  description: A MeshOpenTelemetryBackend.
+                                attributes:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: object
+                                    properties:
+                                      key:
+                                        type: string
+                                        description: The name.
+                                      value:
+                                        type: string
+                                        description: Text with Envoy's operators and Kuma's placeholders.
+                                    required:
+                                    - key
+                                    - value
+                                    description: A field of an entry.
+                                  description: The attributes of a log record.
+                                body:
+                                  description: "The body of a log record: a format string or an OTLP `AnyValue`. Defaults to Kuma's text format for the protocol."
+                              description: An OpenTelemetry collector.
+                          required:
+                          - type
+                          description: A destination of access logs.
+                        description: >-
+                          Each backend gets every entry. An empty list in `to` turns off the logs of a
+                          broader item.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: The logs of inbound traffic. Deprecated in favor of `rules`.
             rules:
               type:
               - array
               - "null"
-              items: {}
-          additionalProperties: false
+              items:
+                type: object
+                properties:
+                  matches:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        spiffeID:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Exact
+                              - Prefix
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A SPIFFE ID, such as `spiffe://default/web`.
+                          required:
+                          - type
+                          - value
+                          description: The identity of the client.
+                        sni:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A DNS name.
+                          required:
+                          - type
+                          - value
+                          description: The server name that the client requested.
+                      description: Conditions on an inbound connection, all of which must hold.
+                    description: The clients, any of which may match. Defaults to all.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      backends:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Tcp
+                              - File
+                              - OpenTelemetry
+                              description: Which of the other fields applies.
+                            file:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                path:
+                                  type: string
+                                  description: The path, such as `/dev/stdout`.
+                                format:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Plain
+                                      - Json
+                                      description: Which of `plain` and `json` applies.
+                                    plain:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Text with Envoy's operators and Kuma's placeholders.
+                                    json:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: object
+                                        properties:
+                                          key:
+                                            type: string
+                                            description: The name.
+                                          value:
+                                            type: string
+                                            description: Text with Envoy's operators and Kuma's placeholders.
+                                        required:
+                                        - key
+                                        - value
+                                        description: A field of an entry.
+                                      description: The fields of a JSON object.
+                                    omitEmptyValues:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether a value that is not available is left out.
+                                  required:
+                                  - type
+                                  description: Defaults to Kuma's text format for the protocol.
+                              required:
+                              - path
+                              description: A file.
+                            tcp:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                address:
+                                  type: string
+                                  description: "`HOST:PORT`."
+                                format:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Plain
+                                      - Json
+                                      description: Which of `plain` and `json` applies.
+                                    plain:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Text with Envoy's operators and Kuma's placeholders.
+                                    json:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: object
+                                        properties:
+                                          key:
+                                            type: string
+                                            description: The name.
+                                          value:
+                                            type: string
+                                            description: Text with Envoy's operators and Kuma's placeholders.
+                                        required:
+                                        - key
+                                        - value
+                                        description: A field of an entry.
+                                      description: The fields of a JSON object.
+                                    omitEmptyValues:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether a value that is not available is left out.
+                                  required:
+                                  - type
+                                  description: Defaults to Kuma's text format for the protocol.
+                              required:
+                              - address
+                              description: A TCP server.
+                            openTelemetry:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                endpoint:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`."
+                                backendRef:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    kind:
+                                      type: string
+                                      description: The kind of the resource.
+                                    labels:
+                                      type:
+                                      - object
+                                      - "null"
+                                      additionalProperties:
+                                        type: string
+                                      description: >-
+                                        Labels that the resource must have, such as `kuma.io/display-name`. The oldest
+                                        match is used.
+                                  required:
+                                  - kind
+                                  description: A MeshOpenTelemetryBackend.
+                                attributes:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: object
+                                    properties:
+                                      key:
+                                        type: string
+                                        description: The name.
+                                      value:
+                                        type: string
+                                        description: Text with Envoy's operators and Kuma's placeholders.
+                                    required:
+                                    - key
+                                    - value
+                                    description: A field of an entry.
+                                  description: The attributes of a log record.
+                                body:
+                                  description: "The body of a log record: a format string or an OTLP `AnyValue`. Defaults to Kuma's text format for the protocol."
+                              description: An OpenTelemetry collector.
+                          required:
+                          - type
+                          description: A destination of access logs.
+                        description: >-
+                          Each backend gets every entry. An empty list in `to` turns off the logs of a
+                          broader item.
+                    description: The configuration.
+                description: The configuration for inbound traffic.
+              description: The logs of inbound traffic. Every rule that matches a connection logs it.
+          description: Access logs of proxies.
       additionalProperties: false
       required:
       - type
@@ -18176,6 +19312,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -18183,9 +19320,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies to configure. Defaults to the whole mesh.
             to:
               type:
               - array
@@ -18200,6 +19383,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -18207,11 +19391,237 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      connectionLimits:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          maxConnections:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Open connections.
+                          maxConnectionPools:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Connection pools.
+                          maxPendingRequests:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Requests that wait for a connection.
+                          maxRetries:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Active retries.
+                          maxRequests:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Active requests.
+                        description: The limits of each proxy for each service.
+                      outlierDetection:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          disabled:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether no endpoint is ejected.
+                          interval:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Time between checks for outliers and for expired ejections. Defaults to 10s.
+                          baseEjectionTime:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Duration of the first ejection. The second lasts twice as long, and so on.
+                              Defaults to 30s.
+                          maxEjectionPercent:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: >-
+                              The share of endpoints that may be ejected. Defaults to 10, which ejects none
+                              of fewer than ten endpoints.
+                          splitExternalAndLocalErrors:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether connection failures are counted apart from error responses.
+                          detectors:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              totalFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: Any 5xx response.
+                              gatewayFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: 502, 503 and 504 responses.
+                              localOriginFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: Connection failures and timeouts. Needs `splitExternalAndLocalErrors`.
+                              successRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  minimumHosts:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Endpoints with enough requests that the service needs. Defaults to 5.
+                                  requestVolume:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Requests per interval that an endpoint needs to be considered. Defaults to 100.
+                                  standardDeviationFactor:
+                                    type:
+                                    - integer
+                                    - string
+                                    - "null"
+                                    description: The distance from the mean, in standard deviations. Defaults to "1.9".
+                                description: A success rate far below that of the other endpoints.
+                              failurePercentage:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  minimumHosts:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Endpoints with enough requests that the service needs. Defaults to 5.
+                                  requestVolume:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Requests per interval that an endpoint needs to be considered. Defaults to 50.
+                                  threshold:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The failure rate in percent. Defaults to 85.
+                                description: A failure rate above a fixed threshold.
+                            description: What counts as an outlier. Required.
+                          healthyPanicThreshold:
+                            type:
+                            - integer
+                            - string
+                            - "null"
+                            description: >-
+                              The percentage of healthy endpoints below which all endpoints get traffic. 0
+                              disables this.
+                        description: Ejection of failing endpoints.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: The settings for outbound traffic, by destination.
             from:
               type:
               - array
@@ -18226,6 +19636,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -18233,17 +19644,425 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      connectionLimits:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          maxConnections:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Open connections.
+                          maxConnectionPools:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Connection pools.
+                          maxPendingRequests:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Requests that wait for a connection.
+                          maxRetries:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Active retries.
+                          maxRequests:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Active requests.
+                        description: The limits of each proxy for each service.
+                      outlierDetection:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          disabled:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether no endpoint is ejected.
+                          interval:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Time between checks for outliers and for expired ejections. Defaults to 10s.
+                          baseEjectionTime:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Duration of the first ejection. The second lasts twice as long, and so on.
+                              Defaults to 30s.
+                          maxEjectionPercent:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: >-
+                              The share of endpoints that may be ejected. Defaults to 10, which ejects none
+                              of fewer than ten endpoints.
+                          splitExternalAndLocalErrors:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether connection failures are counted apart from error responses.
+                          detectors:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              totalFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: Any 5xx response.
+                              gatewayFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: 502, 503 and 504 responses.
+                              localOriginFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: Connection failures and timeouts. Needs `splitExternalAndLocalErrors`.
+                              successRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  minimumHosts:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Endpoints with enough requests that the service needs. Defaults to 5.
+                                  requestVolume:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Requests per interval that an endpoint needs to be considered. Defaults to 100.
+                                  standardDeviationFactor:
+                                    type:
+                                    - integer
+                                    - string
+                                    - "null"
+                                    description: The distance from the mean, in standard deviations. Defaults to "1.9".
+                                description: A success rate far below that of the other endpoints.
+                              failurePercentage:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  minimumHosts:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Endpoints with enough requests that the service needs. Defaults to 5.
+                                  requestVolume:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Requests per interval that an endpoint needs to be considered. Defaults to 50.
+                                  threshold:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The failure rate in percent. Defaults to 85.
+                                description: A failure rate above a fixed threshold.
+                            description: What counts as an outlier. Required.
+                          healthyPanicThreshold:
+                            type:
+                            - integer
+                            - string
+                            - "null"
+                            description: >-
+                              The percentage of healthy endpoints below which all endpoints get traffic. 0
+                              disables this.
+                        description: Ejection of failing endpoints.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: "The settings between a sidecar and its application. Deprecated: use `rules`."
             rules:
               type:
               - array
               - "null"
-              items: {}
-          additionalProperties: false
+              items:
+                type: object
+                properties:
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      connectionLimits:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          maxConnections:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Open connections.
+                          maxConnectionPools:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Connection pools.
+                          maxPendingRequests:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Requests that wait for a connection.
+                          maxRetries:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Active retries.
+                          maxRequests:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Active requests.
+                        description: The limits of each proxy for each service.
+                      outlierDetection:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          disabled:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether no endpoint is ejected.
+                          interval:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Time between checks for outliers and for expired ejections. Defaults to 10s.
+                          baseEjectionTime:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Duration of the first ejection. The second lasts twice as long, and so on.
+                              Defaults to 30s.
+                          maxEjectionPercent:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: >-
+                              The share of endpoints that may be ejected. Defaults to 10, which ejects none
+                              of fewer than ten endpoints.
+                          splitExternalAndLocalErrors:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether connection failures are counted apart from error responses.
+                          detectors:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              totalFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: Any 5xx response.
+                              gatewayFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: 502, 503 and 504 responses.
+                              localOriginFailures:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  consecutive:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The number of errors that ejects the endpoint. Defaults to 5.
+                                description: Connection failures and timeouts. Needs `splitExternalAndLocalErrors`.
+                              successRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  minimumHosts:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Endpoints with enough requests that the service needs. Defaults to 5.
+                                  requestVolume:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Requests per interval that an endpoint needs to be considered. Defaults to 100.
+                                  standardDeviationFactor:
+                                    type:
+                                    - integer
+                                    - string
+                                    - "null"
+                                    description: The distance from the mean, in standard deviations. Defaults to "1.9".
+                                description: A success rate far below that of the other endpoints.
+                              failurePercentage:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  minimumHosts:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Endpoints with enough requests that the service needs. Defaults to 5.
+                                  requestVolume:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Requests per interval that an endpoint needs to be considered. Defaults to 50.
+                                  threshold:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The failure rate in percent. Defaults to 85.
+                                description: A failure rate above a fixed threshold.
+                            description: What counts as an outlier. Required.
+                          healthyPanicThreshold:
+                            type:
+                            - integer
+                            - string
+                            - "null"
+                            description: >-
+                              The percentage of healthy endpoints below which all endpoints get traffic. 0
+                              disables this.
+                        description: Ejection of failing endpoints.
+                    description: The configuration.
+                description: The settings between a sidecar and its application.
+              description: The settings between a sidecar and its application.
+          description: Connection limits and ejection of failing endpoints.
       additionalProperties: false
       required:
       - type
@@ -18313,23 +20132,231 @@ components:
           type: object
           properties:
             match:
-              type: object
-            endpoints:
-              type:
-              - array
-              - "null"
-              items: {}
-            tls:
               type:
               - object
               - "null"
+              properties:
+                type:
+                  type:
+                  - string
+                  - "null"
+                  description: Where the service's hostnames come from.
+                port:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: The port that clients use, from 1 to 65535.
+                protocol:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - tcp
+                  - grpc
+                  - http
+                  - http2
+                  - null
+                  description: The protocol of the traffic.
+              description: How clients address the service.
             extension:
               type:
               - object
               - "null"
-          additionalProperties: false
-          required:
-          - match
+              properties:
+                type:
+                  type:
+                  - string
+                  - "null"
+                  description: Name of the plugin.
+                config:
+                  description: The plugin's configuration.
+              description: A plugin that provides the endpoints. Torii has no such plugins.
+            endpoints:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  address:
+                    type:
+                    - string
+                    - "null"
+                    description: An IP address or a DNS name.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: From 1 to 65535.
+                  priority:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: >-
+                      From 0, the default, to 128. An endpoint gets traffic when those with lower
+                      values are unhealthy.
+                description: An endpoint of a MeshExternalService.
+              description: The addresses that receive the traffic.
+            tls:
+              type:
+              - object
+              - "null"
+              properties:
+                enabled:
+                  type:
+                  - boolean
+                  - "null"
+                  description: Whether the proxy originates TLS.
+                version:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    min:
+                      type:
+                      - string
+                      - "null"
+                      enum:
+                      - TLSAuto
+                      - TLS10
+                      - TLS11
+                      - TLS12
+                      - TLS13
+                      - null
+                      description: The lowest version. `TLSAuto` means 1.2.
+                    max:
+                      type:
+                      - string
+                      - "null"
+                      enum:
+                      - TLSAuto
+                      - TLS10
+                      - TLS11
+                      - TLS12
+                      - TLS13
+                      - null
+                      description: The highest version. `TLSAuto` means 1.3.
+                  description: The allowed protocol versions.
+                allowRenegotiation:
+                  type:
+                  - boolean
+                  - "null"
+                  description: Whether the server may renegotiate the session.
+                verification:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    mode:
+                      type:
+                      - string
+                      - "null"
+                      enum:
+                      - Secured
+                      - SkipSAN
+                      - SkipCA
+                      - SkipAll
+                      - null
+                      description: Which checks are skipped.
+                    serverName:
+                      type:
+                      - string
+                      - "null"
+                      description: >-
+                        The SNI, and a name that the server's certificate may have. Defaults to the
+                        address of the first endpoint.
+                    subjectAltNames:
+                      type:
+                      - array
+                      - "null"
+                      items:
+                        type: object
+                        properties:
+                          type:
+                            type:
+                            - string
+                            - "null"
+                            enum:
+                            - Exact
+                            - Prefix
+                            - null
+                            description: How the value is compared.
+                          value:
+                            type:
+                            - string
+                            - "null"
+                            description: The name, or its prefix.
+                        description: A DNS name or IP address that a server's certificate may have.
+                      description: Further names that the server's certificate may have.
+                    caCert:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        secret:
+                          type:
+                          - string
+                          - "null"
+                          description: The name of a Secret in the same mesh.
+                        inline:
+                          type:
+                          - string
+                          - "null"
+                          description: The data in base64.
+                        inlineString:
+                          type:
+                          - string
+                          - "null"
+                          description: The data as text.
+                      description: The trusted CA certificates. Defaults to the trust store of the proxy's host.
+                    clientCert:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        secret:
+                          type:
+                          - string
+                          - "null"
+                          description: The name of a Secret in the same mesh.
+                        inline:
+                          type:
+                          - string
+                          - "null"
+                          description: The data in base64.
+                        inlineString:
+                          type:
+                          - string
+                          - "null"
+                          description: The data as text.
+                      description: The certificate that the proxy presents. Requires `clientKey`.
+                    clientKey:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        secret:
+                          type:
+                          - string
+                          - "null"
+                          description: The name of a Secret in the same mesh.
+                        inline:
+                          type:
+                          - string
+                          - "null"
+                          description: The data in base64.
+                        inlineString:
+                          type:
+                          - string
+                          - "null"
+                          description: The data as text.
+                      description: The private key of `clientCert`.
+                  description: How the server is verified, and the client's certificate.
+              description: TLS origination.
+          description: The spec of a MeshExternalService.
       additionalProperties: false
       required:
       - type
@@ -18407,6 +20434,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -18414,35 +20442,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
-            to:
-              type:
-              - array
-              - "null"
-              items:
-                type: object
-                properties:
-                  targetRef:
-                    type: object
-                    properties:
-                      kind:
-                        type: string
-                        enum:
-                        - Mesh
-                        - MeshSubset
-                        - MeshGateway
-                        - MeshService
-                        - MeshExternalService
-                        - MeshMultiZoneService
-                        - MeshServiceSubset
-                        - MeshHTTPRoute
-                        - Dataplane
-                    required:
-                    - kind
-                required:
-                - targetRef
+              description: The inbounds or gateway listeners. Defaults to the whole mesh.
             from:
               type:
               - array
@@ -18457,6 +20505,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -18464,17 +20513,397 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      http:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            abort:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                httpStatus:
+                                  type: integer
+                                  description: The status, from 200 to 599.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - httpStatus
+                              - percentage
+                              description: Responds without forwarding the request.
+                            delay:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                value:
+                                  type: string
+                                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                  description: The length of the delay.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - value
+                              - percentage
+                              description: Delays the request.
+                            responseBandwidth:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                limit:
+                                  type: string
+                                  description: An integer followed by kbps, Mbps or Gbps, such as `50Mbps`.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - limit
+                              - percentage
+                              description: Slows down the response.
+                          description: Faults that each affect their own share of the requests.
+                        description: >-
+                          The faults, which apply in order. An empty list turns off those of a less
+                          specific policy.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: >-
+                The faults of inbounds, by the tags of the client. The last item that matches
+                applies.
+            to:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  targetRef:
+                    type: object
+                    properties:
+                      kind:
+                        type: string
+                        enum:
+                        - Mesh
+                        - Dataplane
+                        - MeshSubset
+                        - MeshGateway
+                        - MeshService
+                        - MeshExternalService
+                        - MeshMultiZoneService
+                        - MeshServiceSubset
+                        - MeshHTTPRoute
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
+                    required:
+                    - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      http:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            abort:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                httpStatus:
+                                  type: integer
+                                  description: The status, from 200 to 599.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - httpStatus
+                              - percentage
+                              description: Responds without forwarding the request.
+                            delay:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                value:
+                                  type: string
+                                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                  description: The length of the delay.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - value
+                              - percentage
+                              description: Delays the request.
+                            responseBandwidth:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                limit:
+                                  type: string
+                                  description: An integer followed by kbps, Mbps or Gbps, such as `50Mbps`.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - limit
+                              - percentage
+                              description: Slows down the response.
+                          description: Faults that each affect their own share of the requests.
+                        description: >-
+                          The faults, which apply in order. An empty list turns off those of a less
+                          specific policy.
+                    description: The configuration.
+                required:
+                - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: The faults of builtin gateways, for destinations of kind Mesh.
             rules:
               type:
               - array
               - "null"
-              items: {}
-          additionalProperties: false
+              items:
+                type: object
+                properties:
+                  matches:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        spiffeID:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Exact
+                              - Prefix
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A SPIFFE ID, such as `spiffe://default/web`.
+                          required:
+                          - type
+                          - value
+                          description: The identity of the client.
+                        sni:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A DNS name.
+                          required:
+                          - type
+                          - value
+                          description: The server name that the client requested.
+                      description: Conditions on an inbound connection, all of which must hold.
+                    description: The clients, any of which may match. Defaults to all.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      http:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            abort:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                httpStatus:
+                                  type: integer
+                                  description: The status, from 200 to 599.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - httpStatus
+                              - percentage
+                              description: Responds without forwarding the request.
+                            delay:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                value:
+                                  type: string
+                                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                  description: The length of the delay.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - value
+                              - percentage
+                              description: Delays the request.
+                            responseBandwidth:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                limit:
+                                  type: string
+                                  description: An integer followed by kbps, Mbps or Gbps, such as `50Mbps`.
+                                percentage:
+                                  type:
+                                  - integer
+                                  - string
+                                  description: The share of requests, from 0 to 100.
+                              required:
+                              - limit
+                              - percentage
+                              description: Slows down the response.
+                          description: Faults that each affect their own share of the requests.
+                        description: >-
+                          The faults, which apply in order. An empty list turns off those of a less
+                          specific policy.
+                    description: The configuration.
+                description: The configuration for inbound traffic.
+              description: >-
+                The faults of inbounds, by the SPIFFE ID of the client. Every entry that
+                matches applies.
+          description: Injects faults into HTTP requests, to test how applications handle them.
       additionalProperties: false
       required:
       - type
@@ -19208,6 +21637,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -19215,9 +21645,57 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: >-
+                The gateway listeners or sidecars that get the rules. Defaults to the whole
+                mesh.
             to:
               type:
               - array
@@ -19232,6 +21710,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -19239,12 +21718,567 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: Mesh for a gateway. For sidecars, the service that the application calls.
+                  hostnames:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: string
+                    description: >-
+                      For a gateway, the hosts that the rules apply to. May start with `*.`. Defaults
+                      to all.
+                  rules:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        matches:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              path:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  type:
+                                    type: string
+                                    enum:
+                                    - Exact
+                                    - PathPrefix
+                                    - RegularExpression
+                                    description: How the value is compared.
+                                  value:
+                                    type: string
+                                    description: An absolute path or an RE2 expression.
+                                required:
+                                - type
+                                - value
+                                description: Defaults to any path.
+                              method:
+                                type:
+                                - string
+                                - "null"
+                                enum:
+                                - CONNECT
+                                - DELETE
+                                - GET
+                                - HEAD
+                                - OPTIONS
+                                - PATCH
+                                - POST
+                                - PUT
+                                - TRACE
+                                - null
+                                description: Defaults to any method.
+                              queryParams:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Exact
+                                      - RegularExpression
+                                      description: How the value is compared.
+                                    name:
+                                      type: string
+                                      description: The name of the parameter.
+                                    value:
+                                      type: string
+                                      description: The text or an RE2 expression.
+                                  required:
+                                  - type
+                                  - name
+                                  - value
+                                  description: A condition on a query parameter.
+                                description: Conditions on query parameters.
+                              headers:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    type:
+                                      type:
+                                      - string
+                                      - "null"
+                                      enum:
+                                      - Exact
+                                      - Present
+                                      - RegularExpression
+                                      - Absent
+                                      - Prefix
+                                      - null
+                                      description: How the value is compared.
+                                    name:
+                                      type: string
+                                      description: The name of the header, in lowercase.
+                                    value:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: The text or an RE2 expression. Not allowed with Present and Absent.
+                                  required:
+                                  - name
+                                  description: A condition on a header.
+                                description: Conditions on headers.
+                            description: Conditions on a request, all of which must hold.
+                          description: At least one. Rules of different routes with equal matches are merged.
+                        default:
+                          type: object
+                          properties:
+                            filters:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  type:
+                                    type: string
+                                    enum:
+                                    - RequestHeaderModifier
+                                    - ResponseHeaderModifier
+                                    - RequestRedirect
+                                    - URLRewrite
+                                    - RequestMirror
+                                    description: The kind of filter.
+                                  requestHeaderModifier:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      set:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A header to set or add.
+                                        description: Headers that replace existing values.
+                                      add:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A header to set or add.
+                                        description: Headers that are added to existing values.
+                                      remove:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: Names of the headers to remove.
+                                    description: Edits the headers of the request.
+                                  responseHeaderModifier:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      set:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A header to set or add.
+                                        description: Headers that replace existing values.
+                                      add:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A header to set or add.
+                                        description: Headers that are added to existing values.
+                                      remove:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: Names of the headers to remove.
+                                    description: Edits the headers of the response.
+                                  requestRedirect:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      scheme:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`http` or `https`."
+                                      hostname:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: A lowercase DNS name.
+                                      path:
+                                        type:
+                                        - object
+                                        - "null"
+                                        properties:
+                                          type:
+                                            type: string
+                                            enum:
+                                            - ReplaceFullPath
+                                            - ReplacePrefixMatch
+                                            description: Which of the other fields is used.
+                                          replaceFullPath:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: The new path.
+                                          replacePrefixMatch:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: Replaces the matched prefix. All matches of the rule must be of type PathPrefix.
+                                        required:
+                                        - type
+                                        description: The change to the path.
+                                      port:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: >-
+                                          From 1 to 65535. On a gateway, defaults to the listener's port unless the
+                                          scheme changes.
+                                      statusCode:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: 301, 302, 303, 307 or 308.
+                                    description: Responds with a redirect.
+                                  urlRewrite:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      hostname:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: The new Host header, a lowercase DNS name.
+                                      path:
+                                        type:
+                                        - object
+                                        - "null"
+                                        properties:
+                                          type:
+                                            type: string
+                                            enum:
+                                            - ReplaceFullPath
+                                            - ReplacePrefixMatch
+                                            description: Which of the other fields is used.
+                                          replaceFullPath:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: The new path.
+                                          replacePrefixMatch:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: Replaces the matched prefix. All matches of the rule must be of type PathPrefix.
+                                        required:
+                                        - type
+                                        description: The change to the path.
+                                      hostToBackendHostname:
+                                        type:
+                                        - boolean
+                                        - "null"
+                                        description: Sets the Host header to the hostname of the endpoint. Only for gateways.
+                                    description: Changes the host or path of the forwarded request.
+                                  requestMirror:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      percentage:
+                                        type:
+                                        - integer
+                                        - string
+                                        - "null"
+                                        description: The share of requests, from 0 to 100. Quote a fraction. Defaults to 100.
+                                      backendRef:
+                                        type: object
+                                        properties:
+                                          kind:
+                                            type: string
+                                            enum:
+                                            - Mesh
+                                            - Dataplane
+                                            - MeshSubset
+                                            - MeshGateway
+                                            - MeshService
+                                            - MeshExternalService
+                                            - MeshMultiZoneService
+                                            - MeshServiceSubset
+                                            - MeshHTTPRoute
+                                            description: The kind of the target.
+                                          name:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: The name of the target.
+                                          namespace:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: The target's Kubernetes namespace. Defaults to that of the policy.
+                                          labels:
+                                            type:
+                                            - object
+                                            - "null"
+                                            additionalProperties:
+                                              type: string
+                                            description: Labels that the targets must have, instead of a name.
+                                          tags:
+                                            type:
+                                            - object
+                                            - "null"
+                                            additionalProperties:
+                                              type: string
+                                            description: Tags that the targets must have. `*` matches any value.
+                                          sectionName:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: The name of one port of a service, or of one inbound of a Dataplane.
+                                          proxyTypes:
+                                            type:
+                                            - array
+                                            - "null"
+                                            items:
+                                              type: string
+                                              enum:
+                                              - Sidecar
+                                              - Gateway
+                                              description: A type of proxy. Delegated gateways count as gateways.
+                                            description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                                          mesh:
+                                            type:
+                                            - string
+                                            - "null"
+                                            description: Reserved.
+                                          port:
+                                            type:
+                                            - integer
+                                            - "null"
+                                            minimum: 0
+                                            description: The port of a MeshService or MeshMultiZoneService.
+                                          weight:
+                                            type:
+                                            - integer
+                                            - "null"
+                                            minimum: 0
+                                            description: The share of the traffic, relative to the other backends.
+                                        required:
+                                        - kind
+                                        description: A MeshService or MeshServiceSubset.
+                                    required:
+                                    - backendRef
+                                    description: Sends copies of requests to another service.
+                                required:
+                                - type
+                                description: A change to a request or its response. Only the field that `type` names is used.
+                              description: Changes to the request and the response.
+                            backendRefs:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  kind:
+                                    type: string
+                                    enum:
+                                    - Mesh
+                                    - Dataplane
+                                    - MeshSubset
+                                    - MeshGateway
+                                    - MeshService
+                                    - MeshExternalService
+                                    - MeshMultiZoneService
+                                    - MeshServiceSubset
+                                    - MeshHTTPRoute
+                                    description: The kind of the target.
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: The name of the target.
+                                  namespace:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: The target's Kubernetes namespace. Defaults to that of the policy.
+                                  labels:
+                                    type:
+                                    - object
+                                    - "null"
+                                    additionalProperties:
+                                      type: string
+                                    description: Labels that the targets must have, instead of a name.
+                                  tags:
+                                    type:
+                                    - object
+                                    - "null"
+                                    additionalProperties:
+                                      type: string
+                                    description: Tags that the targets must have. `*` matches any value.
+                                  sectionName:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: The name of one port of a service, or of one inbound of a Dataplane.
+                                  proxyTypes:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                      enum:
+                                      - Sidecar
+                                      - Gateway
+                                      description: A type of proxy. Delegated gateways count as gateways.
+                                    description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                                  mesh:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Reserved.
+                                  port:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The port of a MeshService or MeshMultiZoneService.
+                                  weight:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The share of the traffic, relative to the other backends.
+                                required:
+                                - kind
+                                description: A destination of a route (targetref §3.6).
+                              description: >-
+                                The destinations. On a sidecar, defaults to the service that the application
+                                called.
+                          description: The filters and backends.
+                      required:
+                      - matches
+                      - default
+                      description: The handling of the requests that satisfy any of the matches.
+                    description: The rules. The one with the most specific match handles a request.
                 required:
                 - targetRef
-          additionalProperties: false
+                - rules
+                description: The rules for one destination.
+              description: The rules, by destination or hostname.
+          description: Routes the HTTP requests of builtin gateways or sidecars.
       additionalProperties: false
       required:
       - type
@@ -19322,6 +22356,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -19329,9 +22364,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies that send the checks. Defaults to the whole mesh.
             to:
               type:
               - array
@@ -19346,6 +22427,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -19353,12 +22435,246 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      interval:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Time between checks. Defaults to 1m.
+                      timeout:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Timeout of a check. Defaults to 15s.
+                      unhealthyThreshold:
+                        type:
+                        - integer
+                        - "null"
+                        description: Failed checks that make an endpoint unhealthy. Defaults to 5.
+                      healthyThreshold:
+                        type:
+                        - integer
+                        - "null"
+                        description: Passed checks that make it healthy again. Defaults to 1.
+                      initialJitter:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Maximum random delay of the first check.
+                      intervalJitter:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Maximum random addition to each interval.
+                      intervalJitterPercent:
+                        type:
+                        - integer
+                        - "null"
+                        description: A further random addition, in percent of the interval.
+                      healthyPanicThreshold:
+                        type:
+                        - integer
+                        - string
+                        - "null"
+                        description: "The percentage of healthy endpoints below which all endpoints get traffic. Deprecated: set it in a MeshCircuitBreaker."
+                      failTrafficOnPanic:
+                        type:
+                        - boolean
+                        - "null"
+                        description: Whether requests fail below that threshold instead.
+                      eventLogPath:
+                        type:
+                        - string
+                        - "null"
+                        description: The absolute path of a file that receives health check events.
+                      alwaysLogHealthCheckFailures:
+                        type:
+                        - boolean
+                        - "null"
+                        description: Whether every failure is logged, not only the first.
+                      noTrafficInterval:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Time between checks until the service has had traffic. Defaults to 1m.
+                      tcp:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          disabled:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether the check is off.
+                          send:
+                            type:
+                            - string
+                            - "null"
+                            description: The text to send.
+                          receive:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: string
+                            description: The texts to expect, in this order.
+                        description: The check of TCP services, and of others whose own check is disabled.
+                      http:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          disabled:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether the check is off.
+                          path:
+                            type:
+                            - string
+                            - "null"
+                            description: The path of the request. Defaults to `/`.
+                          requestHeadersToAdd:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              set:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    name:
+                                      type: string
+                                      description: The name, in lowercase.
+                                    value:
+                                      type: string
+                                      description: The value.
+                                  required:
+                                  - name
+                                  - value
+                                  description: A header of a health check.
+                                description: Headers that replace existing ones, at most 16.
+                              add:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    name:
+                                      type: string
+                                      description: The name, in lowercase.
+                                    value:
+                                      type: string
+                                      description: The value.
+                                  required:
+                                  - name
+                                  - value
+                                  description: A header of a health check.
+                                description: Headers that are appended, at most 16.
+                            description: The headers of the request.
+                          expectedStatuses:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: integer
+                            description: The statuses of a healthy endpoint. Defaults to 200.
+                        description: The check of HTTP services.
+                      grpc:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          disabled:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether the check is off.
+                          serviceName:
+                            type:
+                            - string
+                            - "null"
+                            description: The service to ask about. Defaults to the whole server.
+                          authority:
+                            type:
+                            - string
+                            - "null"
+                            description: The `:authority` header. Defaults to the name of the Envoy cluster.
+                        description: The check of gRPC services.
+                      reuseConnection:
+                        type:
+                        - boolean
+                        - "null"
+                        description: Whether checks share a connection. Defaults to true.
+                    description: The configuration.
                 required:
                 - targetRef
-          additionalProperties: false
+                description: The configuration for the traffic to or from a target.
+              description: The checks by destination.
+          description: Active health checks, which each client proxy sends to each endpoint.
       additionalProperties: false
       required:
       - type
@@ -19431,15 +22747,18 @@ components:
               type:
               - object
               - "null"
+              description: The Dataplanes that get the identity.
             spiffeID:
               type:
               - object
               - "null"
+              description: The templates of the SPIFFE ID.
             provider:
               type:
               - object
               - "null"
-          additionalProperties: false
+              description: The issuer of the certificates.
+          description: The spec of a MeshIdentity.
       additionalProperties: false
       required:
       - type
@@ -19517,6 +22836,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -19524,9 +22844,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies to configure. Defaults to the whole mesh.
             to:
               type:
               - array
@@ -19541,6 +22907,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -19548,12 +22915,539 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      localityAwareness:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          disabled:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether all zones share the traffic. Ignored with `localZone` or `crossZone`.
+                          localZone:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              affinityTags:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    key:
+                                      type: string
+                                      description: The name of the tag.
+                                    weight:
+                                      type:
+                                      - integer
+                                      - "null"
+                                      minimum: 0
+                                      description: >-
+                                        The share of these endpoints, relative to a weight of 1 for the endpoints that
+                                        match no tag. Defaults to 9 for the last tag, 90 for the one before it, and so on.
+                                  required:
+                                  - key
+                                  description: A tag that preferred endpoints share with the proxy.
+                                description: >-
+                                  Endpoints that have the proxy's value of one of these tags get more traffic.
+                                  The first tag that matches counts.
+                            description: Preferences within the proxy's zone.
+                          crossZone:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              failover:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    from:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        zones:
+                                          type: array
+                                          items:
+                                            type: string
+                                          description: The names of the zones.
+                                      required:
+                                      - zones
+                                      description: The zones whose proxies use this rule. Defaults to all.
+                                    to:
+                                      type: object
+                                      properties:
+                                        type:
+                                          type: string
+                                          enum:
+                                          - None
+                                          - Only
+                                          - Any
+                                          - AnyExcept
+                                          description: How `zones` is read.
+                                        zones:
+                                          type:
+                                          - array
+                                          - "null"
+                                          items:
+                                            type: string
+                                          description: The names for `Only` and `AnyExcept`.
+                                      required:
+                                      - type
+                                      description: The zones that get the traffic.
+                                  required:
+                                  - to
+                                  description: Zones of equal preference.
+                                description: The zones to use, in order of preference.
+                              failoverThreshold:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  percentage:
+                                    type:
+                                    - integer
+                                    - string
+                                    description: The share of healthy endpoints below which it does. Defaults to 50.
+                                required:
+                                - percentage
+                                description: When traffic starts to move.
+                            description: The use of other zones.
+                        description: Which endpoints are preferred. By default, those in the proxy's zone.
+                      loadBalancer:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          type:
+                            type: string
+                            enum:
+                            - RoundRobin
+                            - LeastRequest
+                            - RingHash
+                            - Random
+                            - Maglev
+                            description: The algorithm.
+                          roundRobin:
+                            type:
+                            - object
+                            - "null"
+                            description: Has no settings.
+                          leastRequest:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              choiceCount:
+                                type:
+                                - integer
+                                - "null"
+                                minimum: 0
+                                description: The number of endpoints to compare, at least 2. Defaults to 2.
+                              activeRequestBias:
+                                type:
+                                - integer
+                                - string
+                                - "null"
+                                description: >-
+                                  How much active requests reduce an endpoint's weight if the weights differ.
+                                  Defaults to 1.
+                            description: The settings of `LeastRequest`.
+                          ringHash:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              hashFunction:
+                                type:
+                                - string
+                                - "null"
+                                enum:
+                                - XXHash
+                                - MurmurHash2
+                                - null
+                                description: Defaults to `XXHash`.
+                              minRingSize:
+                                type:
+                                - integer
+                                - "null"
+                                minimum: 0
+                                description: From 1 to 8,000,000. Defaults to 1,024.
+                              maxRingSize:
+                                type:
+                                - integer
+                                - "null"
+                                minimum: 0
+                                description: From 1 to 8,000,000.
+                              hashPolicies:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Header
+                                      - Cookie
+                                      - Connection
+                                      - SourceIP
+                                      - QueryParameter
+                                      - FilterState
+                                      description: Which of the other fields applies.
+                                    terminal:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether later entries are skipped if the request has this part.
+                                    header:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        name:
+                                          type: string
+                                          description: Its name.
+                                      required:
+                                      - name
+                                      description: The header to hash.
+                                    cookie:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        name:
+                                          type: string
+                                          description: Its name.
+                                        ttl:
+                                          type:
+                                          - string
+                                          - "null"
+                                          pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                          description: >-
+                                            If set, the proxy creates a missing cookie with this lifetime. `0s` creates a
+                                            session cookie.
+                                        path:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: The absolute path of a created cookie.
+                                      required:
+                                      - name
+                                      description: The cookie to hash.
+                                    connection:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        sourceIP:
+                                          type:
+                                          - boolean
+                                          - "null"
+                                          description: Whether the client's IP address is hashed.
+                                      description: The properties of the connection to hash.
+                                    queryParameter:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        name:
+                                          type: string
+                                          description: Its name.
+                                      required:
+                                      - name
+                                      description: The query parameter to hash.
+                                    filterState:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        key:
+                                          type: string
+                                          description: Its key.
+                                      required:
+                                      - key
+                                      description: The object in Envoy's filter state to hash.
+                                  required:
+                                  - type
+                                  description: A part of a request that is hashed.
+                                description: "Deprecated: use `hashPolicies` next to `loadBalancer`."
+                            description: The settings of `RingHash`.
+                          random:
+                            type:
+                            - object
+                            - "null"
+                            description: Has no settings.
+                          maglev:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              tableSize:
+                                type:
+                                - integer
+                                - "null"
+                                minimum: 0
+                                description: A prime number up to 5,000,011. Defaults to 65,537.
+                              hashPolicies:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    type:
+                                      type: string
+                                      enum:
+                                      - Header
+                                      - Cookie
+                                      - Connection
+                                      - SourceIP
+                                      - QueryParameter
+                                      - FilterState
+                                      description: Which of the other fields applies.
+                                    terminal:
+                                      type:
+                                      - boolean
+                                      - "null"
+                                      description: Whether later entries are skipped if the request has this part.
+                                    header:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        name:
+                                          type: string
+                                          description: Its name.
+                                      required:
+                                      - name
+                                      description: The header to hash.
+                                    cookie:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        name:
+                                          type: string
+                                          description: Its name.
+                                        ttl:
+                                          type:
+                                          - string
+                                          - "null"
+                                          pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                          description: >-
+                                            If set, the proxy creates a missing cookie with this lifetime. `0s` creates a
+                                            session cookie.
+                                        path:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: The absolute path of a created cookie.
+                                      required:
+                                      - name
+                                      description: The cookie to hash.
+                                    connection:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        sourceIP:
+                                          type:
+                                          - boolean
+                                          - "null"
+                                          description: Whether the client's IP address is hashed.
+                                      description: The properties of the connection to hash.
+                                    queryParameter:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        name:
+                                          type: string
+                                          description: Its name.
+                                      required:
+                                      - name
+                                      description: The query parameter to hash.
+                                    filterState:
+                                      type:
+                                      - object
+                                      - "null"
+                                      properties:
+                                        key:
+                                          type: string
+                                          description: Its key.
+                                      required:
+                                      - key
+                                      description: The object in Envoy's filter state to hash.
+                                  required:
+                                  - type
+                                  description: A part of a request that is hashed.
+                                description: "Deprecated: use `hashPolicies` next to `loadBalancer`."
+                            description: The settings of `Maglev`.
+                        required:
+                        - type
+                        description: The algorithm. Defaults to round robin.
+                      hashPolicies:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Header
+                              - Cookie
+                              - Connection
+                              - SourceIP
+                              - QueryParameter
+                              - FilterState
+                              description: Which of the other fields applies.
+                            terminal:
+                              type:
+                              - boolean
+                              - "null"
+                              description: Whether later entries are skipped if the request has this part.
+                            header:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                name:
+                                  type: string
+                                  description: Its name.
+                              required:
+                              - name
+                              description: The header to hash.
+                            cookie:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                name:
+                                  type: string
+                                  description: Its name.
+                                ttl:
+                                  type:
+                                  - string
+                                  - "null"
+                                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                  description: >-
+                                    If set, the proxy creates a missing cookie with this lifetime. `0s` creates a
+                                    session cookie.
+                                path:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The absolute path of a created cookie.
+                              required:
+                              - name
+                              description: The cookie to hash.
+                            connection:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                sourceIP:
+                                  type:
+                                  - boolean
+                                  - "null"
+                                  description: Whether the client's IP address is hashed.
+                              description: The properties of the connection to hash.
+                            queryParameter:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                name:
+                                  type: string
+                                  description: Its name.
+                              required:
+                              - name
+                              description: The query parameter to hash.
+                            filterState:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                key:
+                                  type: string
+                                  description: Its key.
+                              required:
+                              - key
+                              description: The object in Envoy's filter state to hash.
+                          required:
+                          - type
+                          description: A part of a request that is hashed.
+                        description: The parts of a request that `RingHash` and `Maglev` hash.
+                    description: The configuration.
                 required:
                 - targetRef
-          additionalProperties: false
+                description: The configuration for the traffic to or from a target.
+              description: The strategy by destination.
+          description: How a proxy chooses between the endpoints of a service.
       additionalProperties: false
       required:
       - type
@@ -19631,6 +23525,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -19638,14 +23533,265 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies that have metrics. Defaults to all.
             default:
               type:
               - object
               - "null"
-          additionalProperties: false
+              properties:
+                sidecar:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    profiles:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        appendProfiles:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                type: string
+                                enum:
+                                - All
+                                - Basic
+                                - None
+                                description: The name of the set.
+                            required:
+                            - name
+                            description: A predefined set of metrics.
+                          description: Predefined sets of metrics.
+                        exclude:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              type:
+                                type: string
+                                enum:
+                                - Prefix
+                                - Regex
+                                - Exact
+                                - Contains
+                                description: How a name is compared.
+                              match:
+                                type: string
+                                description: What it is compared with.
+                            required:
+                            - type
+                            - match
+                            description: Selects metrics by name.
+                          description: Metrics to leave out.
+                        include:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              type:
+                                type: string
+                                enum:
+                                - Prefix
+                                - Regex
+                                - Exact
+                                - Contains
+                                description: How a name is compared.
+                              match:
+                                type: string
+                                description: What it is compared with.
+                            required:
+                            - type
+                            - match
+                            description: Selects metrics by name.
+                          description: Metrics to add, even if they are excluded.
+                      description: Filters by name, in Kuma zones.
+                    includeUnused:
+                      type:
+                      - boolean
+                      - "null"
+                      description: Whether statistics that never changed are included.
+                  description: Which of Envoy's statistics are included.
+                applications:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the application.
+                      address:
+                        type:
+                        - string
+                        - "null"
+                        description: Its address. Defaults to that of the proxy.
+                      port:
+                        type: integer
+                        minimum: 0
+                        description: Its port.
+                      path:
+                        type:
+                        - string
+                        - "null"
+                        description: The path of its metrics.
+                    required:
+                    - port
+                    description: An application that serves metrics.
+                  description: Applications whose metrics a proxy in a Kuma zone includes.
+                backends:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      type:
+                        type: string
+                        enum:
+                        - Prometheus
+                        - OpenTelemetry
+                        description: Which of the other fields applies.
+                      prometheus:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          clientId:
+                            type:
+                            - string
+                            - "null"
+                            description: Distinguishes several Prometheus servers.
+                          port:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: The port on the proxy's address.
+                          path:
+                            type:
+                            - string
+                            - "null"
+                            description: The path of the metrics.
+                          tls:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              mode:
+                                type:
+                                - string
+                                - "null"
+                                enum:
+                                - Disabled
+                                - ProvidedTLS
+                                - ActiveMTLSBackend
+                                - null
+                                description: Where the certificate comes from.
+                            description: The use of TLS. Defaults to none.
+                        description: A port for Prometheus to scrape.
+                      openTelemetry:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          endpoint:
+                            type:
+                            - string
+                            - "null"
+                            description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`."
+                          backendRef:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              kind:
+                                type: string
+                                description: The kind of the resource.
+                              labels:
+                                type:
+                                - object
+                                - "null"
+                                additionalProperties:
+                                  type: string
+                                description: >-
+                                  Labels that the resource must have, such as `kuma.io/display-name`. The oldest
+                                  match is used.
+                            required:
+                            - kind
+                            description: A MeshOpenTelemetryBackend.
+                          refreshInterval:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: The time between pushes. Defaults to 1m.
+                        description: A collector that proxies in Kuma zones push to.
+                    required:
+                    - type
+                    description: A destination of metrics.
+                  description: Where the metrics go.
+              description: The configuration.
+          description: The metrics of proxies.
       additionalProperties: false
       required:
       - type
@@ -19715,14 +23861,52 @@ components:
           type: object
           properties:
             selector:
-              type: object
+              type:
+              - object
+              - "null"
+              properties:
+                meshService:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    matchLabels:
+                      type:
+                      - object
+                      - "null"
+                      additionalProperties:
+                        type: string
+                      description: Labels that a resource must all have, with exactly these values.
+                  description: The labels of the MeshServices. Must not be empty.
+              description: The MeshServices that serve the service.
             ports:
-              type: array
-              items: {}
-          additionalProperties: false
-          required:
-          - selector
-          - ports
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: The name that a `sectionName` refers to. Defaults to the port number.
+                  port:
+                    type: integer
+                    minimum: 0
+                    description: The port that clients use, from 1 to 65535.
+                  appProtocol:
+                    type:
+                    - string
+                    - "null"
+                    description: "`tcp`, `http`, `http2`, `grpc` or `kafka`."
+                required:
+                - port
+                description: A port of a MeshMultiZoneService.
+              description: >-
+                The ports that clients use. Each leads to the MeshServices' ports with the same
+                number.
+          description: The spec of a MeshMultiZoneService.
       additionalProperties: false
       required:
       - type
@@ -19795,15 +23979,66 @@ components:
               type:
               - object
               - "null"
+              properties:
+                address:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    A hostname or an IP address. Defaults to the `HOST_IP` variable of the proxy's
+                    agent, or to 127.0.0.1.
+                port:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Defaults to 4317.
+                path:
+                  type:
+                  - string
+                  - "null"
+                  description: The prefix of `/v1/traces` and `/v1/logs`, if the protocol is `http`.
+              description: The address of the collector.
             protocol:
               type:
               - string
               - "null"
+              enum:
+              - grpc
+              - http
+              - null
+              description: The transport. Defaults to `grpc`.
             env:
               type:
               - object
               - "null"
-          additionalProperties: false
+              properties:
+                mode:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - Disabled
+                  - Optional
+                  - Required
+                  - null
+                  description: Whether the variables are used.
+                precedence:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - ExplicitFirst
+                  - EnvFirst
+                  - null
+                  description: Whether a variable overrides a field.
+                allowSignalOverrides:
+                  type:
+                  - boolean
+                  - "null"
+                  description: Whether the variables for one signal override the shared ones. Defaults to true.
+              description: How `kuma-dp` uses its `OTEL_EXPORTER_OTLP_*` variables in a Kuma zone.
+          description: An OpenTelemetry collector.
       additionalProperties: false
       required:
       - type
@@ -19881,6 +24116,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -19888,14 +24124,113 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The sidecars. Defaults to the whole mesh.
             default:
               type:
               - object
               - "null"
-          additionalProperties: false
+              properties:
+                passthroughMode:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - All
+                  - Matched
+                  - None
+                  - null
+                  description: Overrides `networking.outbound.passthrough` of the Mesh. Defaults to Matched.
+                appendMatch:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      type:
+                        type: string
+                        enum:
+                        - Domain
+                        - IP
+                        - CIDR
+                        description: What the value is.
+                      value:
+                        type: string
+                        description: A DNS name, which may start with `*.`, an IP address or a CIDR.
+                      port:
+                        type:
+                        - integer
+                        - "null"
+                        minimum: 0
+                        description: The destination port. Defaults to all ports.
+                      protocol:
+                        type:
+                        - string
+                        - "null"
+                        enum:
+                        - tcp
+                        - tls
+                        - grpc
+                        - http
+                        - http2
+                        - mysql
+                        - null
+                        description: The protocol of the connection.
+                    required:
+                    - type
+                    - value
+                    description: An allowed destination.
+                  description: The destinations for mode Matched. The lists of all policies are concatenated.
+              description: The allowed destinations.
+          description: Controls the connections of applications to destinations outside the mesh.
       additionalProperties: false
       required:
       - type
@@ -19973,6 +24308,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -19980,14 +24316,464 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies to change. Defaults to all.
             default:
               type:
               - object
               - "null"
-          additionalProperties: false
+              properties:
+                appendModifications:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      cluster:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          match:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              origin:
+                                type:
+                                - string
+                                - "null"
+                                description: What generated the cluster, such as `gateway`, `inbound` or `outbound`.
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the cluster.
+                            description: The messages to change. Defaults to all.
+                          operation:
+                            type: string
+                            enum:
+                            - Add
+                            - Remove
+                            - Patch
+                            - AddFirst
+                            - AddLast
+                            - AddBefore
+                            - AddAfter
+                            description: What to do.
+                          value:
+                            type:
+                            - string
+                            - "null"
+                            description: The Envoy message to add or merge, in YAML.
+                          jsonPatches:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                op:
+                                  type: string
+                                  enum:
+                                  - add
+                                  - remove
+                                  - replace
+                                  - move
+                                  - copy
+                                  description: The operation.
+                                path:
+                                  type: string
+                                  description: A JSON pointer, with field names in lowerCamelCase.
+                                value:
+                                  description: The operand of `add` and `replace`.
+                                from:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The source of `move` and `copy`.
+                              required:
+                              - op
+                              - path
+                              description: An operation of JSON Patch (RFC 6902).
+                            description: For `Patch`, operations on the JSON of the message, instead of a value.
+                        required:
+                        - operation
+                        description: A change to clusters.
+                      listener:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          match:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              origin:
+                                type:
+                                - string
+                                - "null"
+                                description: What generated the listener, such as `gateway`, `inbound` or `outbound`.
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the listener.
+                              tags:
+                                type:
+                                - object
+                                - "null"
+                                additionalProperties:
+                                  type: string
+                                description: Tags of a sidecar's inbound or outbound.
+                            description: The messages to change. Defaults to all.
+                          operation:
+                            type: string
+                            enum:
+                            - Add
+                            - Remove
+                            - Patch
+                            - AddFirst
+                            - AddLast
+                            - AddBefore
+                            - AddAfter
+                            description: What to do.
+                          value:
+                            type:
+                            - string
+                            - "null"
+                            description: The Envoy message to add or merge, in YAML.
+                          jsonPatches:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                op:
+                                  type: string
+                                  enum:
+                                  - add
+                                  - remove
+                                  - replace
+                                  - move
+                                  - copy
+                                  description: The operation.
+                                path:
+                                  type: string
+                                  description: A JSON pointer, with field names in lowerCamelCase.
+                                value:
+                                  description: The operand of `add` and `replace`.
+                                from:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The source of `move` and `copy`.
+                              required:
+                              - op
+                              - path
+                              description: An operation of JSON Patch (RFC 6902).
+                            description: For `Patch`, operations on the JSON of the message, instead of a value.
+                        required:
+                        - operation
+                        description: A change to listeners.
+                      networkFilter:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          match:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              origin:
+                                type:
+                                - string
+                                - "null"
+                                description: What generated the listener, such as `gateway`, `inbound` or `outbound`.
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the filter.
+                              listenerName:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the listener.
+                              listenerTags:
+                                type:
+                                - object
+                                - "null"
+                                additionalProperties:
+                                  type: string
+                                description: Tags of a sidecar's inbound or outbound.
+                            description: The messages to change. Defaults to all.
+                          operation:
+                            type: string
+                            enum:
+                            - Add
+                            - Remove
+                            - Patch
+                            - AddFirst
+                            - AddLast
+                            - AddBefore
+                            - AddAfter
+                            description: What to do.
+                          value:
+                            type:
+                            - string
+                            - "null"
+                            description: The Envoy message to add or merge, in YAML.
+                          jsonPatches:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                op:
+                                  type: string
+                                  enum:
+                                  - add
+                                  - remove
+                                  - replace
+                                  - move
+                                  - copy
+                                  description: The operation.
+                                path:
+                                  type: string
+                                  description: A JSON pointer, with field names in lowerCamelCase.
+                                value:
+                                  description: The operand of `add` and `replace`.
+                                from:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The source of `move` and `copy`.
+                              required:
+                              - op
+                              - path
+                              description: An operation of JSON Patch (RFC 6902).
+                            description: For `Patch`, operations on the JSON of the message, instead of a value.
+                        required:
+                        - operation
+                        description: A change to the network filters of listeners.
+                      httpFilter:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          match:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              origin:
+                                type:
+                                - string
+                                - "null"
+                                description: What generated the listener, such as `gateway`, `inbound` or `outbound`.
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the filter.
+                              listenerName:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the listener.
+                              listenerTags:
+                                type:
+                                - object
+                                - "null"
+                                additionalProperties:
+                                  type: string
+                                description: Tags of a sidecar's inbound or outbound.
+                            description: The messages to change. Defaults to all.
+                          operation:
+                            type: string
+                            enum:
+                            - Add
+                            - Remove
+                            - Patch
+                            - AddFirst
+                            - AddLast
+                            - AddBefore
+                            - AddAfter
+                            description: What to do.
+                          value:
+                            type:
+                            - string
+                            - "null"
+                            description: The Envoy message to add or merge, in YAML.
+                          jsonPatches:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                op:
+                                  type: string
+                                  enum:
+                                  - add
+                                  - remove
+                                  - replace
+                                  - move
+                                  - copy
+                                  description: The operation.
+                                path:
+                                  type: string
+                                  description: A JSON pointer, with field names in lowerCamelCase.
+                                value:
+                                  description: The operand of `add` and `replace`.
+                                from:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The source of `move` and `copy`.
+                              required:
+                              - op
+                              - path
+                              description: An operation of JSON Patch (RFC 6902).
+                            description: For `Patch`, operations on the JSON of the message, instead of a value.
+                        required:
+                        - operation
+                        description: A change to the HTTP filters of listeners.
+                      virtualHost:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          match:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              origin:
+                                type:
+                                - string
+                                - "null"
+                                description: >-
+                                  What generated the route configuration, such as `gateway`, `inbound` or
+                                  `outbound`.
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the virtual host.
+                              routeConfigurationName:
+                                type:
+                                - string
+                                - "null"
+                                description: The name of the route configuration.
+                            description: The messages to change. Defaults to all.
+                          operation:
+                            type: string
+                            enum:
+                            - Add
+                            - Remove
+                            - Patch
+                            - AddFirst
+                            - AddLast
+                            - AddBefore
+                            - AddAfter
+                            description: What to do.
+                          value:
+                            type:
+                            - string
+                            - "null"
+                            description: The Envoy message to add or merge, in YAML.
+                          jsonPatches:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                op:
+                                  type: string
+                                  enum:
+                                  - add
+                                  - remove
+                                  - replace
+                                  - move
+                                  - copy
+                                  description: The operation.
+                                path:
+                                  type: string
+                                  description: A JSON pointer, with field names in lowerCamelCase.
+                                value:
+                                  description: The operand of `add` and `replace`.
+                                from:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The source of `move` and `copy`.
+                              required:
+                              - op
+                              - path
+                              description: An operation of JSON Patch (RFC 6902).
+                            description: For `Patch`, operations on the JSON of the message, instead of a value.
+                        required:
+                        - operation
+                        description: A change to virtual hosts.
+                    description: One change. Exactly one field must be set.
+                  description: Applied in order, after those of broader policies.
+              description: The configuration.
+          description: Changes to the Envoy resources of proxies.
       additionalProperties: false
       required:
       - type
@@ -20065,6 +24851,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -20072,35 +24859,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
-            to:
-              type:
-              - array
-              - "null"
-              items:
-                type: object
-                properties:
-                  targetRef:
-                    type: object
-                    properties:
-                      kind:
-                        type: string
-                        enum:
-                        - Mesh
-                        - MeshSubset
-                        - MeshGateway
-                        - MeshService
-                        - MeshExternalService
-                        - MeshMultiZoneService
-                        - MeshServiceSubset
-                        - MeshHTTPRoute
-                        - Dataplane
-                    required:
-                    - kind
-                required:
-                - targetRef
+              description: The inbounds, gateway listeners or route. Defaults to the whole mesh.
             from:
               type:
               - array
@@ -20115,6 +24922,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -20122,17 +24930,554 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      local:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          http:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              disabled:
+                                type:
+                                - boolean
+                                - "null"
+                                description: Turns off the limit of a less specific policy.
+                              requestRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  num:
+                                    type: integer
+                                    minimum: 0
+                                    description: The number, at least 1.
+                                  interval:
+                                    type: string
+                                    pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                    description: The interval, longer than 50ms.
+                                required:
+                                - num
+                                - interval
+                                description: The allowed requests.
+                              onRateLimit:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  status:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The status. Defaults to 429.
+                                  headers:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      set:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A response header.
+                                        description: Headers that replace those with the same name.
+                                      add:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A response header.
+                                        description: Headers that are added to those with the same name.
+                                    description: The headers, at most 10 in all.
+                                description: The response to a request over the limit.
+                            description: The limit on HTTP requests.
+                          tcp:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              disabled:
+                                type:
+                                - boolean
+                                - "null"
+                                description: Turns off the limit of a less specific policy.
+                              connectionRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  num:
+                                    type: integer
+                                    minimum: 0
+                                    description: The number, at least 1.
+                                  interval:
+                                    type: string
+                                    pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                    description: The interval, longer than 50ms.
+                                required:
+                                - num
+                                - interval
+                                description: The allowed connections.
+                            description: The limit on new connections.
+                        description: The limits that each proxy enforces by itself. Required.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: >-
+                The limits of inbounds, for clients of kind Mesh. Deprecated in favor of
+                `rules`.
+            to:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  targetRef:
+                    type: object
+                    properties:
+                      kind:
+                        type: string
+                        enum:
+                        - Mesh
+                        - Dataplane
+                        - MeshSubset
+                        - MeshGateway
+                        - MeshService
+                        - MeshExternalService
+                        - MeshMultiZoneService
+                        - MeshServiceSubset
+                        - MeshHTTPRoute
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
+                    required:
+                    - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      local:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          http:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              disabled:
+                                type:
+                                - boolean
+                                - "null"
+                                description: Turns off the limit of a less specific policy.
+                              requestRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  num:
+                                    type: integer
+                                    minimum: 0
+                                    description: The number, at least 1.
+                                  interval:
+                                    type: string
+                                    pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                    description: The interval, longer than 50ms.
+                                required:
+                                - num
+                                - interval
+                                description: The allowed requests.
+                              onRateLimit:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  status:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The status. Defaults to 429.
+                                  headers:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      set:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A response header.
+                                        description: Headers that replace those with the same name.
+                                      add:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A response header.
+                                        description: Headers that are added to those with the same name.
+                                    description: The headers, at most 10 in all.
+                                description: The response to a request over the limit.
+                            description: The limit on HTTP requests.
+                          tcp:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              disabled:
+                                type:
+                                - boolean
+                                - "null"
+                                description: Turns off the limit of a less specific policy.
+                              connectionRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  num:
+                                    type: integer
+                                    minimum: 0
+                                    description: The number, at least 1.
+                                  interval:
+                                    type: string
+                                    pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                    description: The interval, longer than 50ms.
+                                required:
+                                - num
+                                - interval
+                                description: The allowed connections.
+                            description: The limit on new connections.
+                        description: The limits that each proxy enforces by itself. Required.
+                    description: The configuration.
+                required:
+                - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: The limits of builtin gateways, for destinations of kind Mesh.
             rules:
               type:
               - array
               - "null"
-              items: {}
-          additionalProperties: false
+              items:
+                type: object
+                properties:
+                  matches:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        spiffeID:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Exact
+                              - Prefix
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A SPIFFE ID, such as `spiffe://default/web`.
+                          required:
+                          - type
+                          - value
+                          description: The identity of the client.
+                        sni:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A DNS name.
+                          required:
+                          - type
+                          - value
+                          description: The server name that the client requested.
+                      description: Conditions on an inbound connection, all of which must hold.
+                    description: The clients, any of which may match. Defaults to all.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      local:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          http:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              disabled:
+                                type:
+                                - boolean
+                                - "null"
+                                description: Turns off the limit of a less specific policy.
+                              requestRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  num:
+                                    type: integer
+                                    minimum: 0
+                                    description: The number, at least 1.
+                                  interval:
+                                    type: string
+                                    pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                    description: The interval, longer than 50ms.
+                                required:
+                                - num
+                                - interval
+                                description: The allowed requests.
+                              onRateLimit:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  status:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The status. Defaults to 429.
+                                  headers:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      set:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A response header.
+                                        description: Headers that replace those with the same name.
+                                      add:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: object
+                                          properties:
+                                            name:
+                                              type: string
+                                              description: The name, in lowercase.
+                                            value:
+                                              type: string
+                                              description: The value.
+                                          required:
+                                          - name
+                                          - value
+                                          description: A response header.
+                                        description: Headers that are added to those with the same name.
+                                    description: The headers, at most 10 in all.
+                                description: The response to a request over the limit.
+                            description: The limit on HTTP requests.
+                          tcp:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              disabled:
+                                type:
+                                - boolean
+                                - "null"
+                                description: Turns off the limit of a less specific policy.
+                              connectionRate:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  num:
+                                    type: integer
+                                    minimum: 0
+                                    description: The number, at least 1.
+                                  interval:
+                                    type: string
+                                    pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                    description: The interval, longer than 50ms.
+                                required:
+                                - num
+                                - interval
+                                description: The allowed connections.
+                            description: The limit on new connections.
+                        description: The limits that each proxy enforces by itself. Required.
+                    description: The configuration.
+                description: The configuration for inbound traffic.
+              description: The limits of inbounds.
+          description: Limits the requests and connections that each proxy accepts.
       additionalProperties: false
       required:
       - type
@@ -20210,6 +25555,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -20217,9 +25563,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies to configure. Defaults to the whole mesh.
             to:
               type:
               - array
@@ -20234,6 +25626,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -20241,12 +25634,339 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      tcp:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          maxConnectAttempt:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Number of connection attempts, at least 1.
+                        description: Retries of TCP connections.
+                      http:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          numRetries:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Maximum number of retries. 0 disables them. Defaults to 1.
+                          perTryTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Timeout of each attempt. Defaults to the request timeout.
+                          backOff:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              baseInterval:
+                                type:
+                                - string
+                                - "null"
+                                pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                description: The longest delay before the first retry. Defaults to 25ms.
+                              maxInterval:
+                                type:
+                                - string
+                                - "null"
+                                pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                description: The longest delay before any retry. Defaults to ten times `baseInterval`.
+                            description: The exponential delay between attempts.
+                          rateLimitedBackOff:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              resetHeaders:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    name:
+                                      type: string
+                                      description: The name of the header, in lowercase.
+                                    format:
+                                      type: string
+                                      enum:
+                                      - Seconds
+                                      - UnixTimestamp
+                                      description: The format of its value.
+                                  required:
+                                  - name
+                                  - format
+                                  description: A response header that says when to retry.
+                                description: The response headers to try in order, such as `retry-after`.
+                              maxInterval:
+                                type:
+                                - string
+                                - "null"
+                                pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                description: Longer delays are ignored. Defaults to 300s.
+                            description: The delay after a response that says when to retry.
+                          retryOn:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: string
+                            description: >-
+                              Conditions such as `5xx` or `ConnectFailure`, status codes such as `"503"`, and
+                              methods such as `HttpMethodGet` to which retries are limited. The conditions
+                              default to `GatewayError`, `ConnectFailure` and `RefusedStream`.
+                          retriableResponseHeaders:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                type:
+                                  type:
+                                  - string
+                                  - "null"
+                                  enum:
+                                  - Exact
+                                  - Present
+                                  - RegularExpression
+                                  - Absent
+                                  - Prefix
+                                  - null
+                                  description: How the header is compared.
+                                name:
+                                  type: string
+                                  description: The name of the header, in lowercase.
+                                value:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The value, prefix or RE2 expression.
+                              required:
+                              - name
+                              description: A condition on a header.
+                            description: A response with any of these headers is retried.
+                          retriableRequestHeaders:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                type:
+                                  type:
+                                  - string
+                                  - "null"
+                                  enum:
+                                  - Exact
+                                  - Present
+                                  - RegularExpression
+                                  - Absent
+                                  - Prefix
+                                  - null
+                                  description: How the header is compared.
+                                name:
+                                  type: string
+                                  description: The name of the header, in lowercase.
+                                value:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The value, prefix or RE2 expression.
+                              required:
+                              - name
+                              description: A condition on a header.
+                            description: Only requests with any of these headers, or a listed method, are retried.
+                          hostSelection:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: object
+                              properties:
+                                predicate:
+                                  type: string
+                                  enum:
+                                  - OmitPreviousHosts
+                                  - OmitHostsWithTags
+                                  - OmitPreviousPriorities
+                                  description: Which endpoints are avoided.
+                                tags:
+                                  type:
+                                  - object
+                                  - "null"
+                                  additionalProperties:
+                                    type: string
+                                  description: The tags for `OmitHostsWithTags`.
+                                updateFrequency:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  description: The number of attempts per priority for `OmitPreviousPriorities`.
+                              required:
+                              - predicate
+                              description: Endpoints that a retry avoids.
+                            description: The endpoints that a retry avoids. Defaults to those already tried.
+                          hostSelectionMaxAttempts:
+                            type:
+                            - integer
+                            - "null"
+                            description: How often an endpoint is selected again if it is to be avoided.
+                        description: Retries of HTTP requests, and of all requests on a builtin gateway.
+                      grpc:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          numRetries:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Maximum number of retries. 0 disables them. Defaults to 1.
+                          perTryTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Timeout of each attempt. Defaults to the request timeout.
+                          backOff:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              baseInterval:
+                                type:
+                                - string
+                                - "null"
+                                pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                description: The longest delay before the first retry. Defaults to 25ms.
+                              maxInterval:
+                                type:
+                                - string
+                                - "null"
+                                pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                description: The longest delay before any retry. Defaults to ten times `baseInterval`.
+                            description: The exponential delay between attempts.
+                          rateLimitedBackOff:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              resetHeaders:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    name:
+                                      type: string
+                                      description: The name of the header, in lowercase.
+                                    format:
+                                      type: string
+                                      enum:
+                                      - Seconds
+                                      - UnixTimestamp
+                                      description: The format of its value.
+                                  required:
+                                  - name
+                                  - format
+                                  description: A response header that says when to retry.
+                                description: The response headers to try in order, such as `retry-after`.
+                              maxInterval:
+                                type:
+                                - string
+                                - "null"
+                                pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                                description: Longer delays are ignored. Defaults to 300s.
+                            description: The delay after a response that says when to retry.
+                          retryOn:
+                            type:
+                            - array
+                            - "null"
+                            items:
+                              type: string
+                              enum:
+                              - Canceled
+                              - DeadlineExceeded
+                              - Internal
+                              - ResourceExhausted
+                              - Unavailable
+                              description: A gRPC status that can be retried.
+                            description: >-
+                              The statuses to retry. Defaults to `Canceled`, `ResourceExhausted`,
+                              `Unavailable`, connection failures, resets and gateway errors.
+                        description: Retries of a sidecar's gRPC calls.
+                    description: The configuration.
                 required:
                 - targetRef
-          additionalProperties: false
+                description: The configuration for the traffic to or from a target.
+              description: Retries by destination.
+          description: Retries of requests and connections.
       additionalProperties: false
       required:
       - type
@@ -20315,25 +26035,111 @@ components:
         spec:
           type: object
           properties:
-            selector:
-              type:
-              - object
-              - "null"
-            ports:
-              type:
-              - array
-              - "null"
-              items: {}
-            identities:
-              type:
-              - array
-              - "null"
-              items: {}
             state:
               type:
               - string
               - "null"
-          additionalProperties: false
+              enum:
+              - Available
+              - Unavailable
+              - null
+              description: >-
+                Whether the service has a ready endpoint. Written by its zone. A
+                MeshMultiZoneService sends no traffic to another zone's service unless it is available.
+            selector:
+              type:
+              - object
+              - "null"
+              properties:
+                dataplaneTags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that one inbound must all have. An empty map selects nothing.
+                dataplaneRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Name of the Dataplane. On Kubernetes, `POD.NAMESPACE`.
+                  description: One Dataplane.
+                dataplaneLabels:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    matchLabels:
+                      type:
+                      - object
+                      - "null"
+                      additionalProperties:
+                        type: string
+                      description: Labels that a resource must all have, with exactly these values.
+                  description: >-
+                    Labels that the Dataplane must all have. An empty selector selects every
+                    Dataplane.
+              description: The Dataplanes that serve the service.
+            ports:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: The name that a `sectionName` refers to. Defaults to the port number.
+                  port:
+                    type: integer
+                    minimum: 0
+                    description: The port that clients use, from 1 to 65535.
+                  targetPort:
+                    type:
+                    - integer
+                    - string
+                    - "null"
+                    description: >-
+                      The port number or the name of the Dataplanes' inbound. Without it, the port
+                      has no endpoints.
+                  appProtocol:
+                    type:
+                    - string
+                    - "null"
+                    description: "`tcp`, `http`, `http2`, `grpc` or `kafka`. Any other value is treated as `tcp`."
+                required:
+                - port
+                description: A port of a MeshService.
+              description: The ports that clients use.
+            identities:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  type:
+                    type: string
+                    enum:
+                    - ServiceTag
+                    - SpiffeID
+                    description: How to interpret the value.
+                  value:
+                    type: string
+                    description: A `kuma.io/service` tag or a SPIFFE ID.
+                required:
+                - type
+                - value
+                description: An identity of a MeshService's proxies.
+              description: The identities that the service's proxies present. Written by its zone.
+          description: The spec of a MeshService.
       additionalProperties: false
       required:
       - type
@@ -20411,6 +26217,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -20418,9 +26225,57 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: >-
+                The gateway listeners or sidecars that get the rules. Defaults to the whole
+                mesh.
             to:
               type:
               - array
@@ -20435,6 +26290,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -20442,12 +26298,157 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: Mesh for a gateway. For sidecars, the service that the application calls.
+                  rules:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        default:
+                          type: object
+                          properties:
+                            backendRefs:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  kind:
+                                    type: string
+                                    enum:
+                                    - Mesh
+                                    - Dataplane
+                                    - MeshSubset
+                                    - MeshGateway
+                                    - MeshService
+                                    - MeshExternalService
+                                    - MeshMultiZoneService
+                                    - MeshServiceSubset
+                                    - MeshHTTPRoute
+                                    description: The kind of the target.
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: The name of the target.
+                                  namespace:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: The target's Kubernetes namespace. Defaults to that of the policy.
+                                  labels:
+                                    type:
+                                    - object
+                                    - "null"
+                                    additionalProperties:
+                                      type: string
+                                    description: Labels that the targets must have, instead of a name.
+                                  tags:
+                                    type:
+                                    - object
+                                    - "null"
+                                    additionalProperties:
+                                      type: string
+                                    description: Tags that the targets must have. `*` matches any value.
+                                  sectionName:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: The name of one port of a service, or of one inbound of a Dataplane.
+                                  proxyTypes:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                      enum:
+                                      - Sidecar
+                                      - Gateway
+                                      description: A type of proxy. Delegated gateways count as gateways.
+                                    description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                                  mesh:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Reserved.
+                                  port:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The port of a MeshService or MeshMultiZoneService.
+                                  weight:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: The share of the traffic, relative to the other backends.
+                                required:
+                                - kind
+                                description: A destination of a route (targetref §3.6).
+                              description: The destinations, of which there must be at least one.
+                          description: The backends, which replace those of weaker routes.
+                      required:
+                      - default
+                      description: The handling of all connections.
+                    description: >-
+                      At most one. Without a rule, a sidecar connects to the service that the
+                      application called.
                 required:
                 - targetRef
-          additionalProperties: false
+                - rules
+                description: The rule for one destination.
+              description: The rules, by destination.
+          description: Routes the TCP connections of builtin gateways or sidecars.
       additionalProperties: false
       required:
       - type
@@ -20525,6 +26526,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -20532,9 +26534,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies. Defaults to the whole mesh.
             from:
               type:
               - array
@@ -20549,6 +26597,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -20556,17 +26605,193 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      tlsVersion:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          min:
+                            type:
+                            - string
+                            - "null"
+                            enum:
+                            - TLSAuto
+                            - TLS10
+                            - TLS11
+                            - TLS12
+                            - TLS13
+                            - null
+                            description: The lowest version.
+                          max:
+                            type:
+                            - string
+                            - "null"
+                            enum:
+                            - TLSAuto
+                            - TLS10
+                            - TLS11
+                            - TLS12
+                            - TLS13
+                            - null
+                            description: The highest version.
+                        description: The allowed TLS versions. Only in a policy for the whole mesh.
+                      tlsCiphers:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - ECDHE-ECDSA-AES128-GCM-SHA256
+                          - ECDHE-ECDSA-AES256-GCM-SHA384
+                          - ECDHE-ECDSA-CHACHA20-POLY1305
+                          - ECDHE-RSA-AES128-GCM-SHA256
+                          - ECDHE-RSA-AES256-GCM-SHA384
+                          - ECDHE-RSA-CHACHA20-POLY1305
+                          description: The OpenSSL name of a cipher suite.
+                        description: The allowed cipher suites of TLS 1.2. Only in a policy for the whole mesh.
+                      mode:
+                        type:
+                        - string
+                        - "null"
+                        enum:
+                        - Permissive
+                        - Strict
+                        - null
+                        description: >-
+                          Whether inbounds also accept plaintext. Defaults to the mode of the Mesh's CA
+                          backend.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: The settings, for clients of kind Mesh. Deprecated in favor of `rules`.
             rules:
               type:
               - array
               - "null"
-              items: {}
-          additionalProperties: false
+              items:
+                type: object
+                properties:
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      tlsVersion:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          min:
+                            type:
+                            - string
+                            - "null"
+                            enum:
+                            - TLSAuto
+                            - TLS10
+                            - TLS11
+                            - TLS12
+                            - TLS13
+                            - null
+                            description: The lowest version.
+                          max:
+                            type:
+                            - string
+                            - "null"
+                            enum:
+                            - TLSAuto
+                            - TLS10
+                            - TLS11
+                            - TLS12
+                            - TLS13
+                            - null
+                            description: The highest version.
+                        description: The allowed TLS versions. Only in a policy for the whole mesh.
+                      tlsCiphers:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - ECDHE-ECDSA-AES128-GCM-SHA256
+                          - ECDHE-ECDSA-AES256-GCM-SHA384
+                          - ECDHE-ECDSA-CHACHA20-POLY1305
+                          - ECDHE-RSA-AES128-GCM-SHA256
+                          - ECDHE-RSA-AES256-GCM-SHA384
+                          - ECDHE-RSA-CHACHA20-POLY1305
+                          description: The OpenSSL name of a cipher suite.
+                        description: The allowed cipher suites of TLS 1.2. Only in a policy for the whole mesh.
+                      mode:
+                        type:
+                        - string
+                        - "null"
+                        enum:
+                        - Permissive
+                        - Strict
+                        - null
+                        description: >-
+                          Whether inbounds also accept plaintext. Defaults to the mode of the Mesh's CA
+                          backend.
+                    description: The settings.
+                description: An entry of `rules`, which applies to all clients.
+              description: The settings. Later entries override earlier ones.
+          description: Configures the mTLS connections between proxies.
       additionalProperties: false
       required:
       - type
@@ -20644,6 +26869,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -20651,9 +26877,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies to configure. Defaults to the whole mesh.
             to:
               type:
               - array
@@ -20668,6 +26940,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -20675,11 +26948,122 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      connectionTimeout:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Time to establish an upstream connection. Defaults to 5s.
+                      idleTimeout:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: >-
+                          Time after which a connection without data or active requests is closed.
+                          Defaults to 1h, and to 5m for the clients of a gateway.
+                      http:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          requestTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time from the end of a request to the end of its response, including retries.
+                              Defaults to 15s. On a gateway's listener, the time to receive a request, which is
+                              unlimited by default.
+                          streamIdleTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time that a request may go without data. Defaults to 30m, and to 5s on a
+                              gateway.
+                          maxStreamDuration:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Maximum duration of an upstream request. Unlimited by default.
+                          maxConnectionDuration:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Time after which an upstream connection gets no new requests.
+                          requestHeadersTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time from the first byte of a request to the end of its headers. Unlimited by
+                              default, and 500ms on a gateway.
+                        description: Timeouts of HTTP and gRPC traffic.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: Timeouts of outbound traffic, by destination.
             from:
               type:
               - array
@@ -20694,6 +27078,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -20701,17 +27086,237 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      connectionTimeout:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Time to establish an upstream connection. Defaults to 5s.
+                      idleTimeout:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: >-
+                          Time after which a connection without data or active requests is closed.
+                          Defaults to 1h, and to 5m for the clients of a gateway.
+                      http:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          requestTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time from the end of a request to the end of its response, including retries.
+                              Defaults to 15s. On a gateway's listener, the time to receive a request, which is
+                              unlimited by default.
+                          streamIdleTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time that a request may go without data. Defaults to 30m, and to 5s on a
+                              gateway.
+                          maxStreamDuration:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Maximum duration of an upstream request. Unlimited by default.
+                          maxConnectionDuration:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Time after which an upstream connection gets no new requests.
+                          requestHeadersTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time from the first byte of a request to the end of its headers. Unlimited by
+                              default, and 500ms on a gateway.
+                        description: Timeouts of HTTP and gRPC traffic.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: "Timeouts of inbound traffic. Deprecated: use `rules`."
             rules:
               type:
               - array
               - "null"
-              items: {}
-          additionalProperties: false
+              items:
+                type: object
+                properties:
+                  matches:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        spiffeID:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              enum:
+                              - Exact
+                              - Prefix
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A SPIFFE ID, such as `spiffe://default/web`.
+                          required:
+                          - type
+                          - value
+                          description: The identity of the client.
+                        sni:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type: string
+                              description: How the value is compared.
+                            value:
+                              type: string
+                              description: A DNS name.
+                          required:
+                          - type
+                          - value
+                          description: The server name that the client requested.
+                      description: Conditions on an inbound connection, all of which must hold.
+                    description: The clients, any of which may match. Defaults to all.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      connectionTimeout:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Time to establish an upstream connection. Defaults to 5s.
+                      idleTimeout:
+                        type:
+                        - string
+                        - "null"
+                        pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: >-
+                          Time after which a connection without data or active requests is closed.
+                          Defaults to 1h, and to 5m for the clients of a gateway.
+                      http:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          requestTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time from the end of a request to the end of its response, including retries.
+                              Defaults to 15s. On a gateway's listener, the time to receive a request, which is
+                              unlimited by default.
+                          streamIdleTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time that a request may go without data. Defaults to 30m, and to 5s on a
+                              gateway.
+                          maxStreamDuration:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Maximum duration of an upstream request. Unlimited by default.
+                          maxConnectionDuration:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: Time after which an upstream connection gets no new requests.
+                          requestHeadersTimeout:
+                            type:
+                            - string
+                            - "null"
+                            pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                            description: >-
+                              Time from the first byte of a request to the end of its headers. Unlimited by
+                              default, and 500ms on a gateway.
+                        description: Timeouts of HTTP and gRPC traffic.
+                    description: The configuration.
+                description: The configuration for inbound traffic.
+              description: Timeouts of inbound traffic.
+          description: Timeouts of connections, requests and streams.
       additionalProperties: false
       required:
       - type
@@ -20789,6 +27394,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -20796,14 +27402,218 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The proxies that trace. Defaults to all.
             default:
               type:
               - object
               - "null"
-          additionalProperties: false
+              properties:
+                backends:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      type:
+                        type: string
+                        enum:
+                        - Zipkin
+                        - Datadog
+                        - OpenTelemetry
+                        description: Which of the other fields applies.
+                      zipkin:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          url:
+                            type: string
+                            description: Such as `http://zipkin:9411/api/v2/spans`.
+                          traceId128bit:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether trace IDs have 128 bits instead of 64.
+                          apiVersion:
+                            type:
+                            - string
+                            - "null"
+                            enum:
+                            - httpJson
+                            - httpProto
+                            - null
+                            description: The encoding of spans.
+                          sharedSpanContext:
+                            type:
+                            - boolean
+                            - "null"
+                            description: Whether client and server spans share a context.
+                        required:
+                        - url
+                        description: A Zipkin collector.
+                      datadog:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          url:
+                            type: string
+                            description: "`http://HOST:PORT`."
+                          splitService:
+                            type:
+                            - boolean
+                            - "null"
+                            description: >-
+                              Whether the service name includes the direction and the destination, as in
+                              `web_OUTBOUND_db`.
+                        required:
+                        - url
+                        description: A Datadog agent.
+                      openTelemetry:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          endpoint:
+                            type:
+                            - string
+                            - "null"
+                            description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`."
+                          backendRef:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              kind:
+                                type: string
+                                description: The kind of the resource.
+                              labels:
+                                type:
+                                - object
+                                - "null"
+                                additionalProperties:
+                                  type: string
+                                description: >-
+                                  Labels that the resource must have, such as `kuma.io/display-name`. The oldest
+                                  match is used.
+                            required:
+                            - kind
+                            description: A MeshOpenTelemetryBackend.
+                        description: An OpenTelemetry collector.
+                    required:
+                    - type
+                    description: A collector of spans.
+                  description: One collector, or none to turn off the tracing of a broader policy.
+                sampling:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    overall:
+                      type:
+                      - integer
+                      - string
+                      - "null"
+                      description: The upper limit for all requests.
+                    client:
+                      type:
+                      - integer
+                      - string
+                      - "null"
+                      description: For requests with an `x-client-trace-id` header.
+                    random:
+                      type:
+                      - integer
+                      - string
+                      - "null"
+                      description: For other requests.
+                  description: Which requests are traced.
+                tags:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      name:
+                        type: string
+                        description: The name of the tag.
+                      literal:
+                        type:
+                        - string
+                        - "null"
+                        description: A fixed value.
+                      header:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          name:
+                            type: string
+                            description: The name of the header.
+                          default:
+                            type:
+                            - string
+                            - "null"
+                            description: The value if the header is missing. By default, the tag is then left out.
+                        required:
+                        - name
+                        description: A request header that has the value.
+                    required:
+                    - name
+                    description: A tag of a span, with exactly one of `literal` and `header`.
+                  description: Tags that are added to each span.
+              description: The configuration.
+          description: Tracing of the HTTP requests of proxies.
       additionalProperties: false
       required:
       - type
@@ -20881,6 +27691,7 @@ components:
                   type: string
                   enum:
                   - Mesh
+                  - Dataplane
                   - MeshSubset
                   - MeshGateway
                   - MeshService
@@ -20888,9 +27699,55 @@ components:
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
-                  - Dataplane
+                  description: The kind of the target.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of the target.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: The target's Kubernetes namespace. Defaults to that of the policy.
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Labels that the targets must have, instead of a name.
+                tags:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Tags that the targets must have. `*` matches any value.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                proxyTypes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                    enum:
+                    - Sidecar
+                    - Gateway
+                    description: A type of proxy. Delegated gateways count as gateways.
+                  description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                mesh:
+                  type:
+                  - string
+                  - "null"
+                  description: Reserved.
               required:
               - kind
+              description: The inbounds that the policy protects. Defaults to the whole mesh.
             from:
               type:
               - array
@@ -20905,6 +27762,7 @@ components:
                         type: string
                         enum:
                         - Mesh
+                        - Dataplane
                         - MeshSubset
                         - MeshGateway
                         - MeshService
@@ -20912,17 +27770,219 @@ components:
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
-                        - Dataplane
+                        description: The kind of the target.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of the target.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                      labels:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Labels that the targets must have, instead of a name.
+                      tags:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Tags that the targets must have. `*` matches any value.
+                      sectionName:
+                        type:
+                        - string
+                        - "null"
+                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                      proxyTypes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                          enum:
+                          - Sidecar
+                          - Gateway
+                          description: A type of proxy. Delegated gateways count as gateways.
+                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                      mesh:
+                        type:
+                        - string
+                        - "null"
+                        description: Reserved.
                     required:
                     - kind
+                    description: The destination in `to`, or the clients in `from`.
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      action:
+                        type:
+                        - string
+                        - "null"
+                        enum:
+                        - Allow
+                        - Deny
+                        - AllowWithShadowDeny
+                        - null
+                        description: What happens to the clients. Required.
+                    description: The configuration.
                 required:
                 - targetRef
+                description: The configuration for the traffic to or from a target.
+              description: Clients by their tags. The last item that matches a client decides.
             rules:
               type:
               - array
               - "null"
-              items: {}
-          additionalProperties: false
+              items:
+                type: object
+                properties:
+                  default:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      deny:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            spiffeID:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type: string
+                                  enum:
+                                  - Exact
+                                  - Prefix
+                                  description: How the value is compared.
+                                value:
+                                  type: string
+                                  description: A SPIFFE ID, such as `spiffe://default/web`.
+                              required:
+                              - type
+                              - value
+                              description: The identity of the client.
+                            sni:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type: string
+                                  description: How the value is compared.
+                                value:
+                                  type: string
+                                  description: A DNS name.
+                              required:
+                              - type
+                              - value
+                              description: The server name that the client requested.
+                          description: Conditions on an inbound connection, all of which must hold.
+                        description: The clients that are denied.
+                      allowWithShadowDeny:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            spiffeID:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type: string
+                                  enum:
+                                  - Exact
+                                  - Prefix
+                                  description: How the value is compared.
+                                value:
+                                  type: string
+                                  description: A SPIFFE ID, such as `spiffe://default/web`.
+                              required:
+                              - type
+                              - value
+                              description: The identity of the client.
+                            sni:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type: string
+                                  description: How the value is compared.
+                                value:
+                                  type: string
+                                  description: A DNS name.
+                              required:
+                              - type
+                              - value
+                              description: The server name that the client requested.
+                          description: Conditions on an inbound connection, all of which must hold.
+                        description: The clients that are allowed, but counted as if they were denied.
+                      allow:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            spiffeID:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type: string
+                                  enum:
+                                  - Exact
+                                  - Prefix
+                                  description: How the value is compared.
+                                value:
+                                  type: string
+                                  description: A SPIFFE ID, such as `spiffe://default/web`.
+                              required:
+                              - type
+                              - value
+                              description: The identity of the client.
+                            sni:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type: string
+                                  description: How the value is compared.
+                                value:
+                                  type: string
+                                  description: A DNS name.
+                              required:
+                              - type
+                              - value
+                              description: The server name that the client requested.
+                          description: Conditions on an inbound connection, all of which must hold.
+                        description: The clients that are allowed.
+                    description: The clients, by decision.
+                description: An entry of `rules`.
+              description: >-
+                Clients by their SPIFFE IDs. If an inbound has any, the `from` items of all its
+                policies have no effect.
+          description: Controls which clients may connect to the selected inbounds. Requires mTLS.
       additionalProperties: false
       required:
       - type
@@ -20993,17 +28053,21 @@ components:
           properties:
             trustDomain:
               type: string
+              description: The SPIFFE trust domain.
             caBundles:
               type: array
-              items: {}
+              items:
+                type: object
+              description: The trusted CA certificates.
             origin:
               type:
               - object
               - "null"
-          additionalProperties: false
+              description: The MeshIdentity that this was generated from.
           required:
           - trustDomain
           - caBundles
+          description: The spec of a MeshTrust.
       additionalProperties: false
       required:
       - type
@@ -21074,12 +28138,16 @@ components:
           properties:
             address:
               type: string
+              description: An IP address or a DNS name.
             port:
-              type: number
-          additionalProperties: false
+              type: integer
+              minimum: 1
+              maximum: 65535
+              description: From 1 to 65535.
           required:
           - address
           - port
+          description: The spec of a MeshZoneAddress.
       additionalProperties: false
       required:
       - type
@@ -22908,7 +29976,7 @@ components:
           description: Ignored.
         spec:
           type: object
-          additionalProperties: false
+          description: The spec of a Workload, which has no fields.
       additionalProperties: false
       required:
       - type
