@@ -2,9 +2,6 @@
 
 use torii_api_types::explain::RequestLimits;
 use torii_ir::{self as ir, Duration, Retry, Sourced};
-use torii_translate::outbound::{OutboundResolver, ServedOutbound, WeightedDestination};
-use torii_translate::upstream::cluster::{self, ClusterSpec};
-use torii_translate::upstream::policies::PolicySource;
 
 use crate::traffic_policies::{self, RouteCluster};
 
@@ -24,38 +21,7 @@ pub(crate) fn for_request(
     for_route(&forward.traffic, &Vec::from_iter(clusters), method)
 }
 
-/// Returns the limits for a request with `method` that a sidecar sends to `destinations`. Returns
-/// `None` if no targetRef policy contributes to them.
-pub(crate) fn for_outbound(
-    client: &OutboundResolver<'_>,
-    outbound: ServedOutbound<'_>,
-    (traffic, destinations): (&ir::TrafficPolicy, &[WeightedDestination]),
-    method: &str,
-) -> Option<RequestLimits> {
-    let translated = destinations.iter().filter_map(|share| {
-        let (upstreams, info) = client.destination_info(share)?;
-        let spec = ClusterSpec {
-            name: &share.cluster,
-            destination: &share.destination,
-            info,
-            http: true,
-            policy_source: PolicySource::Outbound {
-                policies: client.policies,
-                service: outbound.service,
-                balancer: None,
-            },
-        };
-        cluster::translate(upstreams, spec, &mut ir::Diagnostics::default())
-    });
-    let translated: Vec<_> = translated.collect();
-    let clusters = translated
-        .iter()
-        .map(|(cluster, endpoints)| (cluster, endpoints.as_ref()));
-    Some(for_route(traffic, &Vec::from_iter(clusters), method))
-        .filter(|limits| !limits.set_by.is_empty())
-}
-
-fn for_route(
+pub(crate) fn for_route(
     traffic: &ir::TrafficPolicy,
     clusters: &[RouteCluster<'_>],
     method: &str,

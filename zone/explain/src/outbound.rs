@@ -6,6 +6,7 @@
 
 mod access;
 mod context;
+mod limits;
 mod rule;
 mod telemetry;
 #[cfg(test)]
@@ -32,8 +33,8 @@ use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{self, ClusterSpec};
 use torii_translate::upstream::policies::PolicySource;
 
+use crate::backend;
 use crate::observations::Observations;
-use crate::{backend, limits};
 
 pub use context::{OutboundContext, OutboundQueryError};
 
