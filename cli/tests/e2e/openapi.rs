@@ -45,8 +45,8 @@ const NEVER_SUCCEED: [&str; 7] = [
     "getZoneIngressConfigDump",
     "getZoneIngressStats",
 ];
-/// A zone receives neither MeshMultiZoneServices nor the signing key of zone tokens.
-const NEVER_SUCCEED_ON_ZONE: [&str; 2] = ["getMeshMultiZoneService", "issueZoneToken"];
+/// A zone does not receive the signing key of zone tokens.
+const NEVER_SUCCEED_ON_ZONE: [&str; 1] = ["issueZoneToken"];
 /// KubernetesServices stay in their zone. Only a new node can join, which `members.rs` tests.
 const NEVER_SUCCEED_ON_GLOBAL: [&str; 2] = ["getKubernetesService", "joinCluster"];
 
@@ -231,8 +231,12 @@ async fn seed(playground: &Playground) {
     let mut on_global = fs::read_to_string(file("global.yaml")).unwrap();
     for kind in KINDS.iter().filter(|kind| kind.is_target_ref_policy()) {
         let kind = kind.descriptor.name;
-        on_global +=
-            &format!("---\n{{type: {kind}, name: example, spec: {{targetRef: {{kind: Mesh}}}}}}\n");
+        // Most kinds need no more than a target.
+        if !on_global.contains(&format!("type: {kind},")) {
+            on_global += &format!(
+                "---\n{{type: {kind}, name: example, spec: {{targetRef: {{kind: Mesh}}}}}}\n"
+            );
+        }
     }
     playground.apply(&on_global).await.unwrap();
     let on_zone = fs::read_to_string(file("zone.yaml")).unwrap();
