@@ -167,8 +167,12 @@ fn assert_kuma_compatible(state: &State, recording: &[Value]) {
     let extra_types: Vec<_> = types.difference(&kuma_types).collect();
     assert_eq!(
         extra_types,
-        [&"torii.Progress"],
-        "all other types must also be requested by a Kuma zone"
+        [
+            &"MeshOpenTelemetryBackend",
+            &"MeshZoneAddress",
+            &"torii.Progress"
+        ],
+        "all types but these, of Kuma 2.14 and Torii, must also be requested by a Kuma 2.13 zone"
     );
     for request in &subscriptions {
         assert_eq!(request.resource_names_subscribe, ["*"]);

@@ -45,6 +45,13 @@ async fn hostnames_follow_mode_and_generators() {
         set_services_mode(host, "Exclusive").await;
         wait_for_response(curl, &[TAGGED], "esolv").await;
         wait_for_response(curl, &GENERATED, "secret").await;
+
+        // The tag's hostname has only port 80.
+        set_services_mode(host, "Everywhere").await;
+        wait_for_response(curl, &[TAGGED], "secret").await;
+        let generator = "{type: HostnameGenerator, name: old, spec: {selector: {meshService: {}}, template: '{{ .Name }}.mesh'}}";
+        host.playground.apply(generator).await.unwrap();
+        wait_for_response(curl, &["http://vault.mesh:7001/"], "secret").await;
     })
     .await;
 }

@@ -50,7 +50,7 @@ impl ServiceMember {
 
 /// What the selected Dataplanes say about a MeshService.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ObservedService<'a> {
+pub struct MeshServiceObservation<'a> {
     /// Number of selected Dataplanes.
     pub total: usize,
     /// Number of those that are ready on every port.
@@ -59,7 +59,7 @@ pub struct ObservedService<'a> {
     identities: BTreeSet<&'a str>,
 }
 
-impl<'a> ObservedService<'a> {
+impl<'a> MeshServiceObservation<'a> {
     /// Evaluates a service. `candidates` must include every Dataplane that it selects.
     pub fn new(
         spec: &MeshServiceSpec,

@@ -13,7 +13,6 @@ mod telemetry;
 mod tests;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 
 use torii_api_types::explain::{
     BackendProblem, BackendTrace, NormalizedRequest, OutboundExplanation, OutboundOutcome,
@@ -126,11 +125,9 @@ fn evaluate_request(
 /// Looks up a mesh hostname among those that the sidecar resolves for its application.
 fn find_hostname<'a>(view: &'a SidecarView, name: &str) -> Option<&'a VipOutbound> {
     let client = view.outbound.as_ref()?;
-    let entry = client.hostnames.get(name).or_else(|| {
-        let mut names = client.hostnames.values();
-        names.find(|item| item.names.iter().any(|alias| **alias == *name))
-    });
-    entry.map(Arc::as_ref)
+    let vips = client.vips();
+    vips.filter(|vip| vip.names.iter().any(|alias| **alias == *name))
+        .last()
 }
 
 /// Returns the address of a host that needs no DNS lookup: `localhost` or an IP literal.

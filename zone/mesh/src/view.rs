@@ -316,6 +316,15 @@ pub struct OutboundView {
 }
 
 impl OutboundView {
+    /// Returns the values of `hostnames`, with those of the three service kinds last. If two have
+    /// the same hostname, it resolves to the later one.
+    pub fn vips(&self) -> impl Iterator<Item = &VipOutbound> {
+        [false, true].into_iter().flat_map(|is_backend| {
+            let all = self.hostnames.values().map(Arc::as_ref);
+            all.filter(move |vip| vip.is_backend() == is_backend)
+        })
+    }
+
     /// Returns the policies of kind `K` that may apply to the outbounds, sorted by name.
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
         const { assert_applies_to::<K>(AttachmentPoint::Client) };
@@ -380,6 +389,12 @@ impl From<&Arc<Tags>> for VipTarget {
 }
 
 impl VipOutbound {
+    /// Returns whether the VIP is that of a MeshService, MeshExternalService or MeshMultiZoneService.
+    pub(crate) fn is_backend(&self) -> bool {
+        let mut services = self.target_services();
+        services.any(|(service, _)| crate::catalog::is_generated_name(service))
+    }
+
     /// Returns the target of `port`, or `None` if the hostname does not have that port.
     pub fn target(&self, port: u16) -> Option<&VipTarget> {
         let mut ports = self.ports.iter();

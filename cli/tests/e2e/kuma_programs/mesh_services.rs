@@ -99,7 +99,10 @@ async fn sidecars_of_both_products_reach_each_other() {
                 .unwrap();
             start_kuma_zone(host).await;
             shell("for i in 3 4 5; do ip address add 10.77.0.$i dev eth0; done");
-            shell("$TORII install transparent-proxy --user daemon");
+            // The other proxies share the host, so the sidecar must not take their ports for its own.
+            shell(
+                "$TORII install transparent-proxy --user daemon --exclude-inbound-ports 7005,10001",
+            );
             host.start_torii_agent("vault", VAULT).await;
             start_torii_ingress(host).await;
             start_kuma_proxy(host, ("kuma-ingress", 1), "ingress", KUMA_INGRESS);

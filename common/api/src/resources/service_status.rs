@@ -10,7 +10,7 @@ use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{Dataplane, Mesh, MeshMultiZoneService, MeshService};
 use torii_resource::labels::ORIGIN_GLOBAL;
 use torii_resource::meta::label;
-use torii_resource::service_state::{ObservedService, ServiceMember};
+use torii_resource::service_state::{MeshServiceObservation, ServiceMember};
 use torii_resource::{Descriptor, Kind as _, Mode, Resource, ResourceKey};
 use torii_store::View;
 use torii_vip::{
@@ -143,7 +143,8 @@ impl<'a> ServiceStatuses<'a> {
         let spec = MeshService::decode(&service.spec).unwrap_or_default();
         let place = (&*service.key.mesh, service.label(label::ZONE));
         let candidates = self.members.iter().filter(|(other, _)| **other == place);
-        let observed = ObservedService::new(&spec, candidates.flat_map(|(_, members)| members));
+        let observed =
+            MeshServiceObservation::new(&spec, candidates.flat_map(|(_, members)| members));
         status["dataplaneProxies"] =
             json!({ "healthy": observed.healthy, "total": observed.total });
         let mesh = self.view.get(&ResourceKey::of::<Mesh>("", place.0));

@@ -15,7 +15,7 @@ use super::document::{ParsedResource, ReadOptions};
 use super::node::DocumentNode;
 use super::{metadata, proto_json, spec};
 use crate::kind::{Kind as _, KindEntry, Scope};
-use crate::kinds::{Config, GlobalSecret, Secret};
+use crate::kinds::{Config, GlobalSecret, KubernetesService, Secret};
 use crate::meta::{Resource, ResourceKey, Stamp, label};
 use crate::registry;
 use crate::violation::Violations;
@@ -51,9 +51,15 @@ pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, V
     }
     let spec = spec::decode_fields(kind, &resource.spec)?;
     let mut object = type_meta(API_VERSION, name);
+    // A namespace would confine a policy, so a dot in the name alone does not give it one.
+    let is_labeled = kind.descriptor.is_json() && name != KubernetesService::DESCRIPTOR.name;
+    let is_namespace = |suffix: &str| match is_labeled {
+        true => resource.label(label::NAMESPACE) == Some(suffix),
+        false => !suffix.is_empty(),
+    };
     let (name, namespace) = match resource.key.name.rsplit_once('.') {
         _ if !kind.descriptor.namespaced => (resource.key.name.as_str(), None),
-        Some((name, namespace)) if !name.is_empty() && !namespace.is_empty() => {
+        Some((name, namespace)) if !name.is_empty() && is_namespace(namespace) => {
             (name, Some(namespace))
         }
         _ => (resource.key.name.as_str(), Some(system_namespace)),

@@ -43,6 +43,8 @@ fn role_follows_namespace_and_spec() {
             (policy.display_name(), &*policy.name_in_zone()),
             ("a", "a.shop")
         );
+        let object = crate::format::kubernetes::to_object(&policy, "kuma-system").unwrap();
+        assert_eq!(object["metadata"]["namespace"], "shop");
         policy.labels.insert(label::POLICY_ROLE, PRODUCER);
         assert_eq!(is_producer_policy(&policy), role == PRODUCER, "{spec}");
     }

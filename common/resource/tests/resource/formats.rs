@@ -129,7 +129,13 @@ fn every_kind_round_trips_through_kubernetes() {
             name.clone_into(&mut resource.key.name);
             let object = kubernetes::to_object(&resource, kubernetes::SYSTEM_NAMESPACE).unwrap();
             let core = ["Secret", "GlobalSecret", "Config"].contains(&kind.descriptor.name);
-            let expected = if core { "kuma-system" } else { namespace };
+            // These have a namespace only if a label says so.
+            let labeled = kind.descriptor.is_json() && kind.descriptor.name != "KubernetesService";
+            let expected = if core || labeled {
+                "kuma-system"
+            } else {
+                namespace
+            };
             if kind.descriptor.namespaced {
                 assert_eq!(object["metadata"]["namespace"], *expected);
             } else {

@@ -1,6 +1,8 @@
 //! Builds a generated MeshService from a Kubernetes Service, or from the inbounds that have its name
 //! as their `kuma.io/service` tag (targetref §5.1).
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 
 use torii_mesh::Protocol;
@@ -91,6 +93,9 @@ fn ports(member: &ServiceMember, service: &str) -> Vec<MeshServicePort> {
     let inbounds = member.inbounds.iter();
     let inbounds =
         inbounds.filter(|inbound| inbound.tags.get(SERVICE).is_some_and(|tag| tag == service));
+    // Inbounds on different addresses can have the same port.
+    let mut seen = BTreeSet::new();
+    let inbounds = inbounds.filter(|inbound| seen.insert(inbound.port));
     let ports = inbounds.map(|inbound| {
         let name = Some(inbound.name.clone()).filter(|name| !name.is_empty());
         let protocol = Some(&inbound.protocol).filter(|protocol| !protocol.is_empty());

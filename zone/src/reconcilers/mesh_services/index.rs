@@ -8,7 +8,7 @@ use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::mesh_service::{MeshServiceSelector, MeshServiceSpec};
 use torii_resource::kinds::{Dataplane, KubernetesService, MeshService, MeshServiceTemplate};
 use torii_resource::labels::is_dns_label;
-use torii_resource::service_state::{ObservedService, ServiceMember};
+use torii_resource::service_state::{MeshServiceObservation, ServiceMember};
 use torii_resource::tags::SERVICE;
 use torii_resource::{Kind as _, Resource};
 use torii_store::View;
@@ -196,15 +196,19 @@ impl ServiceSources {
     }
 
     /// Evaluates a service, and makes it stale whenever a Dataplane that it may select changes.
-    pub(super) fn watch(&mut self, service: &str, spec: &MeshServiceSpec) -> ObservedService<'_> {
+    pub(super) fn watch(
+        &mut self,
+        service: &str,
+        spec: &MeshServiceSpec,
+    ) -> MeshServiceObservation<'_> {
         let count = |term: &Term| self.members_by_term.0.get(term).map_or(0, BTreeSet::len);
         let terms = Term::of_selector(&spec.selector).into_iter();
         let Some(term) = terms.min_by_key(count) else {
-            return ObservedService::default();
+            return MeshServiceObservation::default();
         };
         self.watched.insert(service.into(), term.clone());
         self.services_by_term.insert(term.clone(), service.into());
-        ObservedService::new(spec, self.with_term(&term))
+        MeshServiceObservation::new(spec, self.with_term(&term))
     }
 
     /// Reverts [`Self::watch`].

@@ -236,3 +236,12 @@ async fn written_service_replaces_generated_one() {
     assert_eq!(fixture.spec("shop")["ports"][0]["port"], 80);
     fixture.zone.shutdown().await;
 }
+
+#[tokio::test]
+async fn inbounds_with_same_port_give_one_port() {
+    let fixture = Fixture::new("Exclusive").await;
+    let inbounds = "port: 80, address: 10.0.0.2, tags: {kuma.io/service: shop}}, {port: 80";
+    fixture.dataplane("shop-1", "shop", inbounds).await;
+    assert_eq!(fixture.spec("shop")["ports"].as_array().unwrap().len(), 1);
+    fixture.zone.shutdown().await;
+}

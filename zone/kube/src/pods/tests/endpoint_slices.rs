@@ -92,3 +92,20 @@ fn slice_in_other_namespace_gives_warning_and_no_inbound() {
     let warning = cache.bypass_warning(&pod(|_| {})).unwrap();
     assert!(warning.contains("Service other/shop"), "{warning}");
 }
+
+#[test]
+fn mesh_service_targets_port_of_slice() {
+    let mut cache = cache();
+    let mut service = SlimService::clone(&cache.service("sales", "shop").unwrap());
+    *service.labels_mut() = [("kuma.io/mesh".into(), "east".into())].into();
+    cache.update(CacheEvent::Service(
+        Event::Apply(Guarded(Ok(service))).into(),
+    ));
+    apply_slice(&mut cache, "sales", &json!([{ "addresses": ["10.1.0.7"] }]));
+    let spec = &stored_spec(&cache).unwrap()["meshServices"][0]["spec"];
+    assert_eq!(spec["ports"][0]["targetPort"], 9102);
+    assert_eq!(
+        spec["selector"]["dataplaneTags"]["k8s.kuma.io/service-name"],
+        "shop"
+    );
+}

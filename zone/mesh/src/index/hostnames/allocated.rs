@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::catalog::is_generated_name;
 use crate::index::reachability::Reachability;
 use crate::view::{VipOutbound, VipOutbounds, VipTarget};
 
@@ -121,10 +120,7 @@ impl AllocatedHostnames {
             self.cross_mesh.insert(name.clone());
         }
         let outbound = Arc::new(outbound);
-        let is_backend = outbound
-            .target_services()
-            .any(|(service, _)| is_generated_name(service));
-        match is_backend {
+        match outbound.is_backend() {
             true => self.of_backends.insert(name.clone(), outbound.clone()),
             false => self.of_tags.insert(name.clone(), outbound.clone()),
         };

@@ -63,11 +63,7 @@ pub(crate) fn records<'a>(view: &'a SidecarView, features: &DataplaneFeatures) -
     let redirection = view.proxy.transparent_proxying();
     let ipv6 = redirection.is_some_and(|ports| passthrough::is_dual_stack(ports, features));
     let mut records = Records::new();
-    for vip in view
-        .outbound
-        .iter()
-        .flat_map(|client| client.hostnames.values())
-    {
+    for vip in view.outbound.iter().flat_map(|client| client.vips()) {
         let Some(v4) = vip.addresses.first() else {
             continue;
         };
