@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use torii_ir::{AccessRule, AccessRules, ClientCondition, Endpoint, ResourceRef, Source};
 use torii_mesh::{BackendAccess, MeshAccess, MeshSettings, SidecarProxy, UpstreamView};
+use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::kinds::{
@@ -129,9 +130,11 @@ impl<'a> Authorizer<'a> {
         }
         let permission = self.permission(tags);
         // Kuma answers with 403 unless a TrafficPermission selects some inbound of the proxy.
-        let uses_target_refs = self.access.has_permissions || !matched.is_empty();
+        let uses_current_api = self.access.has_permissions
+            || !matched.is_empty()
+            || self.mesh.services_mode() != ServicesMode::Disabled;
         let has_permission = |tags: &&Tags| self.permission(tags).is_some();
-        if uses_target_refs && !proxy.tag_sets().iter().any(has_permission) {
+        if uses_current_api && !proxy.tag_sets().iter().any(has_permission) {
             return Authorization::Rules(AccessRules::default());
         }
         Authorization::TrafficPermission(permission)
@@ -178,9 +181,11 @@ impl<'a> Authorizer<'a> {
             return Some(self.external(upstreams, &tags, &backends.policies, &mut Vec::new()));
         }
         if !backends.is_used() {
-            return Some(match self.mesh.mtls() {
-                Some(_) => Authorization::TrafficPermission(self.permission(&tags)),
-                None => Authorization::Open,
+            let has_services = self.mesh.services_mode() != ServicesMode::Disabled;
+            return Some(match (self.mesh.mtls(), self.permission(&tags)) {
+                (None, _) => Authorization::Open,
+                (_, None) if has_services => Authorization::Rules(AccessRules::default()),
+                (_, permission) => Authorization::TrafficPermission(permission),
             });
         }
         let resource = &endpoint.source.resource;
