@@ -16,7 +16,7 @@ networking:
 ---
 {type: Workload, name: example, labels: {kuma.io/origin: zone}, spec: {}}
 ---
-{type: HostnameGenerator, name: example-local, labels: {kuma.io/origin: zone}, spec: {template: "{{ .Name }}.example"}}
+{type: HostnameGenerator, name: example-local, labels: {kuma.io/origin: zone}, spec: {template: "{{ .Name }}.example", selector: {meshService: {matchLabels: {app: local}}}}}
 ---
 {type: MeshExternalService, name: example-local, labels: {kuma.io/origin: zone}, spec: {match: {port: 80}}}
 ---
