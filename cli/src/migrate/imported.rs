@@ -12,7 +12,7 @@ use super::source::KumaDocument;
 use super::text;
 
 /// Top-level fields of a document whose spec is under `spec`, in either format.
-const ENVELOPE_FIELDS: [&str; 12] = [
+const ENVELOPE_FIELDS: [&str; 13] = [
     "apiVersion",
     "creationTime",
     "kind",
@@ -22,6 +22,7 @@ const ENVELOPE_FIELDS: [&str; 12] = [
     "metadata",
     "modificationTime",
     "name",
+    "snis",
     "spec",
     "status",
     "type",

@@ -62,8 +62,16 @@ pub(super) fn report_omissions(
     });
     if documents.iter().all(KumaDocument::lacks_labels) {
         let detail = "the input has no labels, such as kuma.io/effect: shadow. A Universal Kuma exports them only with --format universal";
+        // A shadow permission would take effect without its label.
+        let status = match documents
+            .iter()
+            .any(|one| one.kind() == "MeshTrafficPermission")
+        {
+            true => MigrationStatus::Missing,
+            false => MigrationStatus::Warning,
+        };
         for mesh in resources.iter().filter(|mesh| mesh.kind() == "Mesh") {
-            report.add(MigrationStatus::Warning, mesh.key(), detail);
+            report.add(status, mesh.key(), detail);
         }
     }
     let mut add = |key: ResourceKey, effect: &str| {

@@ -101,6 +101,12 @@ impl<'a> ImportPlan<'a> {
     fn add(&mut self, document: &KumaDocument) -> Result<(), String> {
         let (key, mode) = (&document.key, &self.options.mode);
         if registry::by_name(document.kind()).is_none() {
+            let similar = registry::similar_to(document.kind()).map(|kind| kind.descriptor.name);
+            if let Some(name) =
+                similar.filter(|name| name.len().abs_diff(document.kind().len()) == 1)
+            {
+                return Err(format!("unknown kind, did you mean {name}?"));
+            }
             return self.archive(document, "unknown kind, which has no effect");
         }
         let (mut resource, unknown) =

@@ -239,7 +239,8 @@ async fn check_exports(site: &KumaSite) {
             let report = site.runner.run(&command).await;
             assert_eq!(
                 !report.contains("\nmissing "),
-                is_complete,
+                // The Kubernetes format drops the labels of a Universal Kuma.
+                is_complete && format == "universal",
                 "{export}\n{report}"
             );
             let mut imported = report.lines().filter(|row| row.starts_with("imported"));

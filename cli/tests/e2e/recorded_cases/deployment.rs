@@ -21,6 +21,7 @@ const EXTERNAL_APPLICATION: (&str, &str) = ("weather", "127.0.0.16:7107");
 pub(super) struct CaseDeployment {
     playground: Playground,
     proxies: Vec<Server>,
+    dataplanes: Vec<String>,
     applications: CaseApplications,
     /// The addresses of the gateways by service, and of the outbounds by `CLIENT:SERVICE`.
     addresses: BTreeMap<String, String>,
@@ -39,6 +40,7 @@ impl CaseDeployment {
         let mut deployment = Self {
             playground,
             proxies: Vec::new(),
+            dataplanes: Vec::new(),
             applications: CaseApplications::default(),
             addresses: BTreeMap::new(),
             prefix: format!("{a}.{b}.{c}.1"),
@@ -98,7 +100,17 @@ impl CaseDeployment {
             }
         }
         let name = proxy["name"].as_str().unwrap();
-        let server = self.playground.proxy(ZONE, name, document).await.unwrap();
+        let server = self
+            .playground
+            .stopped_proxy(ZONE, name, document)
+            .await
+            .unwrap();
+        server.set_flag("--drain-time", "1s");
+        server.set_flag("--min-drain-time", "0s");
+        server.start().await.unwrap();
+        if proxy["type"] == "Dataplane" {
+            self.dataplanes.push(name.to_owned());
+        }
         self.proxies.push(server);
     }
 
@@ -109,7 +121,27 @@ impl CaseDeployment {
             self.delete(kind, name).await?;
         }
         self.apply(&case.resources).await?;
-        self.wait_until_served().await
+        self.wait_until_served().await?;
+        self.wait_until_drained().await
+    }
+
+    /// Waits until no pooled connection between the proxies can have the filters of an earlier case.
+    async fn wait_until_drained(&self) -> Result<(), String> {
+        let client = self.playground.client().unwrap();
+        let drained = wait_until("no listener is draining", DEADLINE, || async {
+            for name in &self.dataplanes {
+                let filter = [("filter", "^listener_manager.total_.*_draining$")];
+                let stats = client
+                    .envoy_admin(("default", name), "stats", &filter)
+                    .await;
+                let stats = stats.map_err(|error| error.to_string())?;
+                if !stats.lines().all(|line| line.ends_with(": 0")) {
+                    return Err(format!("{name}: {stats}"));
+                }
+            }
+            Ok(())
+        });
+        drained.await.map_err(|error| error.to_string())
     }
 
     /// Restores the fixture after a case.

@@ -13,7 +13,7 @@ use torii_resource::kinds::{
 };
 use torii_resource::meta::label;
 use torii_resource::policy::{AnyPolicy, AttachmentPoint};
-use torii_resource::tags::{Tags, match_rank};
+use torii_resource::tags::{SERVICE, Tags, match_rank};
 use torii_resource::targetref::{TargetKind, TargetRef};
 use torii_resource::{JsonKind as _, Kind as _, Resource, ResourceKey, Stamp, name, registry};
 
@@ -41,6 +41,9 @@ enum SelectionRule {
     GatewayRoute(Box<TargetRef>),
     Secret,
     Policy(Arc<dyn AnyPolicy>),
+    /// A targetRef policy that restricts access, with the tags that its sidecars have. Labels are
+    /// not reported, so any sidecar with these tags counts.
+    Security(Tags),
     /// All proxies of the mesh.
     Mesh,
     /// The resource does not say which proxies use it.
@@ -67,6 +70,17 @@ fn gateway_target(route: &Resource) -> Option<TargetRef> {
     (target.kind == TargetKind::MeshGateway && !is_shadow).then_some(target)
 }
 
+/// Returns the tags that the top-level reference of a policy requires, if the policy is in effect.
+fn selected_tags(resource: &Resource) -> Option<Tags> {
+    let kind = registry::by_name(resource.key.kind.as_str())?;
+    let policy = kind.decode_target_ref_policy(resource)?;
+    let mut tags = policy.target.tags.clone();
+    if let TargetKind::MeshService | TargetKind::MeshServiceSubset = policy.target.kind {
+        tags.insert(SERVICE.to_owned(), policy.target.name.clone());
+    }
+    (!policy.is_shadow()).then_some(tags)
+}
+
 impl ResourceScope {
     /// The kinds whose resources can be routes of a builtin gateway.
     pub const ROUTE_KINDS: [&str; 3] = [
@@ -90,6 +104,9 @@ impl ResourceScope {
                     SelectionRule::GatewayRoute(Box::new(target))
                 }),
             kind if kind == Secret::DESCRIPTOR.name => SelectionRule::Secret,
+            "MeshTrafficPermission" | "MeshTLS" | "MeshPassthrough" => {
+                selected_tags(resource).map_or(SelectionRule::Unknown, SelectionRule::Security)
+            }
             kind if kind == Mesh::DESCRIPTOR.name => SelectionRule::Mesh,
             kind => registry::by_name(kind)
                 .and_then(|kind| kind.policy?.decode(resource).ok())
@@ -174,8 +191,14 @@ impl ResourceScope {
                         .iter()
                         .any(|tags| policy.configures_sidecar(tags))
             }
+            SelectionRule::Security(selector)
+                if proxy.r#type != ReportedProxyType::BuiltinGateway =>
+            {
+                let mut tags = proxy.tags.iter();
+                proxy.tags.is_empty() || tags.any(|tags| match_rank(selector, tags).is_some())
+            }
             SelectionRule::Mesh => true,
-            SelectionRule::Unknown => {
+            SelectionRule::Security(_) | SelectionRule::Unknown => {
                 proxy.state == ProxyState::Acknowledged || proxy.resource() == self.title
             }
         }
@@ -292,7 +315,10 @@ impl ResourceScope {
                         && match_rank(&target.tags, &listener.tags).is_some()
                 }
                 SelectionRule::Secret => listener.secrets.contains(&self.key.name),
-                SelectionRule::Policy(_) | SelectionRule::Mesh | SelectionRule::Unknown => false,
+                SelectionRule::Policy(_)
+                | SelectionRule::Security(_)
+                | SelectionRule::Mesh
+                | SelectionRule::Unknown => false,
             })
     }
 }

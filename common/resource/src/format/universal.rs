@@ -12,9 +12,9 @@ use crate::meta::{Resource, ResourceKey};
 use crate::registry;
 use crate::violation::Violations;
 
-/// Top-level keys that are not part of the spec. `kri` and `status` appear in responses and are
+/// Top-level keys that are not part of the spec. `kri`, `snis` and `status` appear in responses and are
 /// accepted in input.
-const METADATA_KEYS: [&str; 8] = [
+const METADATA_KEYS: [&str; 9] = [
     "type",
     "mesh",
     "name",
@@ -22,6 +22,7 @@ const METADATA_KEYS: [&str; 8] = [
     "modificationTime",
     "labels",
     "kri",
+    "snis",
     "status",
 ];
 

@@ -157,6 +157,19 @@ impl JsonKind for MeshTrafficPermission {
         spec.violations()
     }
 
+    fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
+        let mut violations = Violations::new();
+        for (index, item) in spec.from.iter().enumerate() {
+            if item.default.action == Some(PermissionAction::Deny)
+                && !item.target_ref.labels.is_empty()
+            {
+                let reason = "would deny no client, because certificates have tags and not labels: use MeshSubset with tags";
+                violations.add(format!("spec.from[{index}].targetRef.labels"), reason);
+            }
+        }
+        violations
+    }
+
     fn warnings(spec: &Self::Spec) -> Violations {
         let mut warnings = Violations::new();
         if !spec.from.is_empty() {
@@ -172,6 +185,11 @@ impl JsonKind for MeshTrafficPermission {
             if !target_ref.labels.is_empty() {
                 let reason = "matches no client, because certificates have tags and not labels: use MeshSubset with tags";
                 warnings.add(format!("{path}.labels"), reason);
+            }
+            if target_ref.proxy_types.is_some() {
+                let reason =
+                    "is ignored, so the entry matches all types of proxy: use MeshSubset with tags";
+                warnings.add(format!("{path}.proxyTypes"), reason);
             }
             if target_ref.tags.values().any(|value| value == "*") {
                 let reason = "matches no client, because * is not a wildcard here: remove the tag, or list its values";

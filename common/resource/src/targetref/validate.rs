@@ -189,9 +189,13 @@ fn is_spiffe_id(text: &str) -> bool {
 
 /// Adds Kuma's warning for a top-level reference of a deprecated kind (targetref §2.10).
 pub(crate) fn warn_deprecated_target(target: Option<&TargetRef>, warnings: &mut Violations) {
-    let Some(TargetRef { kind, .. }) = target else {
+    let Some(TargetRef { kind, labels, .. }) = target else {
         return;
     };
+    if *kind == TargetKind::MeshService && !labels.is_empty() {
+        let reason = "selects no proxy with kind MeshService: use kind Dataplane";
+        warnings.add("spec.targetRef.labels", reason);
+    }
     let replacement = match kind {
         TargetKind::MeshSubset | TargetKind::MeshService | TargetKind::MeshServiceSubset => {
             "Dataplane with labels instead"

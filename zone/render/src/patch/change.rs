@@ -56,6 +56,25 @@ impl MessageChange {
         let body = descriptor::from_json(message, &json);
         body.or_else(|_| envoy::parse_message(message, &json.to_string()))
             .map(Some)
+            .map_err(|error| without_values(&error))
+    }
+}
+
+/// Removes the long quoted texts from a parser's error, because a patch may contain a private key.
+fn without_values(error: &str) -> String {
+    const MAX_QUOTED_BYTES: usize = 40;
+    match error.split_once('"') {
+        Some((start, rest))
+            if rest.len() > MAX_QUOTED_BYTES
+                && rest.find('"').is_none_or(|end| end > MAX_QUOTED_BYTES) =>
+        {
+            let (_, end) = rest.rsplit_once('"').unwrap_or_default();
+            format!("{start}\"...\"{end}")
+        }
+        _ if error.contains("PRIVATE KEY") => {
+            "a field has a private key where an object is expected".to_owned()
+        }
+        _ => error.to_owned(),
     }
 }
 
@@ -161,5 +180,16 @@ mod tests {
         let missing = |op| patched(json!({}), json!({ "op": op, "path": "/a", "value": 1 }));
         assert_eq!(missing("remove"), Ok(json!({})));
         assert!(missing("replace").unwrap_err().contains("'/a'"));
+    }
+
+    #[test]
+    fn error_omits_a_misplaced_key() {
+        let key = "k".repeat(100);
+        let add = serde_json::json!({"op": "add", "path": "/commonLbConfig", "value": key});
+        let change = MessageChange::Json(vec![serde_json::from_value(add).unwrap()]);
+        let error = change
+            .apply("envoy.config.cluster.v3.Cluster", &[])
+            .unwrap_err();
+        assert!(!error.contains("kkkk"), "{error}");
     }
 }

@@ -127,7 +127,7 @@ impl<'a> OutboundRoutes<'a, '_> {
                 mirrors.extend(all.filter_map(|(mirror, share)| Some((usable(mirror)?, *share))));
                 // Kuma ignores labels that select nothing, as if the rule had no such backend.
                 let mut all = merged.backends.iter();
-                if all.all(|backend| backend.has_labels && backend.destination.is_err()) {
+                if all.all(|backend| backend.selects_nothing) {
                     destinations.clone_from(&target.default_destinations);
                 } else if destinations.is_empty() {
                     continue;

@@ -19,8 +19,8 @@ pub(crate) struct RouteBackend {
     pub(crate) destination: Result<Tags, String>,
     /// Whether it refers to a stored service rather than to a service tag.
     pub(crate) is_resource: bool,
-    /// Whether it selects the service by labels.
-    pub(crate) has_labels: bool,
+    /// Whether it has labels that no service has.
+    pub(crate) selects_nothing: bool,
     pub(crate) weight: u32,
 }
 
@@ -36,7 +36,17 @@ impl RouteBackend {
             position,
             destination: upstreams.resolve(reference, policy),
             is_resource: reference.is_resource(),
-            has_labels: !reference.target.labels.is_empty(),
+            selects_nothing: !reference.target.labels.is_empty() && {
+                let mut ports = upstreams.catalog.ports().values();
+                !ports.any(|port| {
+                    port.kind == reference.target.kind
+                        && port.identity.is_referenced(
+                            &reference.target,
+                            &policy.identity,
+                            &upstreams.zone,
+                        )
+                })
+            },
             weight: reference.weight,
         }
     }

@@ -152,3 +152,14 @@ fn mesh_filter_keeps_problems_without_mesh() {
     status.retain_mesh("default");
     assert_eq!(errors(&status), ["ZoneIngress in"]);
 }
+
+#[test]
+fn security_policy_concerns_a_sidecar_that_already_fails() {
+    let selects = |kind: &str| {
+        let text = format!("{{type: {kind}, mesh: default, name: p, spec: {{}}}}");
+        let parsed = universal::parse(&text, "test").unwrap().remove(0).resource;
+        let scope = crate::status::ResourceScope::from_parsed(&parsed);
+        scope.selects("east", &sidecar("default/web", ProxyState::Rejected))
+    };
+    assert!(selects("MeshTLS") && !selects("MeshRetry"));
+}

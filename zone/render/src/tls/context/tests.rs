@@ -160,7 +160,7 @@ fn with_sni(sni: &str) -> ir::OriginateTls {
     ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: false,
-        versions: torii_resource::kinds::mesh_tls::MeshTlsVersions::default(),
+        versions: MeshTlsVersions::default(),
         validation: None,
         client_certificate: None,
     }
