@@ -118,6 +118,35 @@ pub fn explain_observed(
     explanation
 }
 
+/// Returns notes about the logs and the tracing of a gateway's filter chain.
+fn telemetry_notes(
+    view: &GatewayView,
+    translation: &Translation,
+    chain: &ir::Chain,
+) -> Vec<String> {
+    let mut report = Diagnostics::default();
+    let proxy = (translation.proxies).translate(&view.proxy, &[], ProxyHost::ASSUMED, &mut report);
+    let logs = proxy
+        .chain_logs
+        .get(&*chain.source.field)
+        .into_iter()
+        .flatten();
+    let is_http = matches!(chain.traffic, Traffic::Http { .. });
+    // Only a MeshTrace has a collector of its own.
+    let tracing = proxy
+        .tracing
+        .iter()
+        .filter(|_| is_http)
+        .filter_map(|tracing| {
+            let mut collectors = proxy.collectors.iter();
+            let collector = collectors.find(|collector| collector.cluster == tracing.cluster)?;
+            Some(describe_tracing(tracing, collector))
+        });
+    logs.map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))
+        .chain(tracing)
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use torii_mesh::Index;
@@ -198,33 +227,4 @@ mod tests {
             );
         }
     }
-}
-
-/// Returns notes about the logs and the tracing of a gateway's filter chain.
-fn telemetry_notes(
-    view: &GatewayView,
-    translation: &Translation,
-    chain: &ir::Chain,
-) -> Vec<String> {
-    let mut report = Diagnostics::default();
-    let proxy = (translation.proxies).translate(&view.proxy, &[], ProxyHost::ASSUMED, &mut report);
-    let logs = proxy
-        .chain_logs
-        .get(&*chain.source.field)
-        .into_iter()
-        .flatten();
-    let is_http = matches!(chain.traffic, Traffic::Http { .. });
-    // Only a MeshTrace has a collector of its own.
-    let tracing = proxy
-        .tracing
-        .iter()
-        .filter(|_| is_http)
-        .filter_map(|tracing| {
-            let mut collectors = proxy.collectors.iter();
-            let collector = collectors.find(|collector| collector.cluster == tracing.cluster)?;
-            Some(describe_tracing(tracing, collector))
-        });
-    logs.map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))
-        .chain(tracing)
-        .collect()
 }
