@@ -20226,7 +20226,7 @@ components:
                       - TLS12
                       - TLS13
                       - null
-                      description: The lowest version. `TLSAuto` means 1.2.
+                      description: The lowest version.
                     max:
                       type:
                       - string
@@ -20238,8 +20238,8 @@ components:
                       - TLS12
                       - TLS13
                       - null
-                      description: The highest version. `TLSAuto` means 1.3.
-                  description: The allowed protocol versions.
+                      description: The highest version.
+                  description: The allowed protocol versions. `TLSAuto` means 1.2 for `min` and 1.3 for `max`.
                 allowRenegotiation:
                   type:
                   - boolean
