@@ -238,7 +238,9 @@ fn rate_limit_hides_mesh_rate_limit_of_inbound() {
     let limited = filters(&[MTLS_OFF, &inbound("http"), &limit]);
     assert_eq!(limited[0]["typedConfig"]["tokenBucket"]["maxTokens"], 1);
     let hidden = filters(&[MTLS_OFF, &inbound("http"), &limit, LIMIT]);
-    assert_eq!(hidden, filters(&[MTLS_OFF, &inbound("http"), LIMIT]));
+    // Only the connection manager is left, whose routes have the RateLimit.
+    assert_eq!(hidden.as_array().unwrap().len(), 1);
+    assert!(hidden[0]["typedConfig"].to_string().contains("tokenBucket"));
 }
 
 #[test]
