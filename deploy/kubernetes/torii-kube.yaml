@@ -23,10 +23,35 @@ rules:
   - apiGroups: [kuma.io]
     resources: ["*/status"]
     verbs: [patch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources:
+      [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+    verbs: [get, list, watch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: ["*/status"]
+    verbs: [patch, update]
+  # For finding out which kinds of Gateway API are installed.
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    verbs: [get, list, watch]
+  # The certificates that Gateways and BackendTLSPolicies reference.
+  - apiGroups: [""]
+    resources: [secrets, configmaps]
+    verbs: [get, list, watch]
   # Clusters with the OwnerReferencesPermissionEnforcement admission plugin require this to create owned objects.
   - apiGroups: [kuma.io]
     resources: [meshgatewayinstances/finalizers]
     verbs: [update]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways/finalizers]
+    verbs: [update]
+  # For the read-only copies of global Gateways.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways]
+    verbs: [create, patch, delete]
+  - apiGroups: [torii.io]
+    resources: [gatewayparameters]
+    verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [namespaces, pods]
     verbs: [get, list, watch]
@@ -51,7 +76,7 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, watch, create, patch]
-  # Write-only access, for storing dataplane tokens in the gateways' namespaces.
+  # For storing dataplane tokens in the gateways' namespaces.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create, patch]

@@ -199,6 +199,11 @@ crds:
   # Installs the Torii and Kuma CRDs. Uninstalling the chart keeps the CRDs and all custom resources.
   install: true
 
+gatewayApi:
+  # Creates the GatewayClasses `torii` and `torii-global` if the cluster has the CRDs of Gateway API, which the chart
+  # does not install. If you install them later, run `helm upgrade`.
+  createClasses: true
+
 metrics:
   serviceMonitor:
     # Creates a ServiceMonitor that scrapes the control plane. Requires the Prometheus Operator.

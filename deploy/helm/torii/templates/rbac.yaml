@@ -19,6 +19,21 @@ rules:
   - apiGroups: [kuma.io]
     resources: ["*/status"]
     verbs: [patch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources:
+      [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+    verbs: [get, list, watch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: ["*/status"]
+    verbs: [patch, update]
+  # For finding out which kinds of Gateway API are installed.
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    verbs: [get, list, watch]
+  # The certificates that Gateways and BackendTLSPolicies reference.
+  - apiGroups: [""]
+    resources: [secrets, configmaps]
+    verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]
@@ -34,6 +49,16 @@ rules:
   - apiGroups: [kuma.io]
     resources: [meshgatewayinstances/finalizers]
     verbs: [update]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways/finalizers]
+    verbs: [update]
+  # For the read-only copies of global Gateways.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways]
+    verbs: [create, patch, delete]
+  - apiGroups: [torii.io]
+    resources: [gatewayparameters]
+    verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [pods]
     # `patch` removes the scheduling gate of an injected pod, and labels the active control plane pod.
@@ -54,7 +79,7 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, watch, create, patch]
-  # Write-only access, for storing dataplane tokens in the proxies' namespaces.
+  # For storing dataplane tokens in the proxies' namespaces.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create, patch]
