@@ -12,6 +12,7 @@ pub mod defaults;
 pub mod digest;
 pub mod duration;
 pub mod format;
+pub mod gateway_api;
 pub mod gateway_warnings;
 pub mod hostname;
 pub mod http_match;

@@ -2,19 +2,28 @@
 
 use crate::format::proto_json::nearest;
 use crate::kind::{Access, KindEntry};
-use crate::kinds;
+use crate::{gateway_api, kinds};
 
 /// Every kind that this build supports, sorted by name.
 pub const KINDS: &[KindEntry] = &[
+    KindEntry::json::<gateway_api::BackendService>(),
+    KindEntry::json::<gateway_api::BackendTLSPolicy>(),
+    KindEntry::json::<gateway_api::CABundle>(),
     KindEntry::policy::<kinds::CircuitBreaker>(),
     KindEntry::new::<kinds::Config>(),
     KindEntry::new::<kinds::Dataplane>(),
     KindEntry::new::<kinds::ExternalService>(),
     KindEntry::policy::<kinds::FaultInjection>(),
+    KindEntry::json::<gateway_api::GRPCRoute>(),
+    KindEntry::json::<gateway_api::Gateway>(),
+    KindEntry::json::<gateway_api::GatewayClass>(),
     KindEntry::new::<kinds::GlobalSecret>(),
+    KindEntry::json::<gateway_api::HTTPRoute>(),
     KindEntry::policy::<kinds::HealthCheck>(),
     KindEntry::json::<kinds::HostnameGenerator>(),
+    KindEntry::json::<gateway_api::KubernetesNamespace>(),
     KindEntry::json::<kinds::KubernetesService>(),
+    KindEntry::json::<gateway_api::ListenerSet>(),
     KindEntry::new::<kinds::Mesh>(),
     KindEntry::target_ref_policy::<kinds::MeshAccessLog>(),
     KindEntry::target_ref_policy::<kinds::MeshCircuitBreaker>(),
@@ -43,13 +52,18 @@ pub const KINDS: &[KindEntry] = &[
     KindEntry::json::<kinds::MeshZoneAddress>(),
     KindEntry::policy::<kinds::ProxyTemplate>(),
     KindEntry::policy::<kinds::RateLimit>(),
+    KindEntry::json::<gateway_api::ReferenceGrant>(),
     KindEntry::policy::<kinds::Retry>(),
     KindEntry::new::<kinds::Secret>(),
+    KindEntry::json::<gateway_api::TCPRoute>(),
+    KindEntry::json::<gateway_api::TLSRoute>(),
+    KindEntry::json::<gateway_api::TLSSecret>(),
     KindEntry::policy::<kinds::Timeout>(),
     KindEntry::policy::<kinds::TrafficLog>(),
     KindEntry::policy::<kinds::TrafficPermission>(),
     KindEntry::policy::<kinds::TrafficRoute>(),
     KindEntry::policy::<kinds::TrafficTrace>(),
+    KindEntry::json::<gateway_api::UDPRoute>(),
     KindEntry::policy::<kinds::VirtualOutbound>(),
     KindEntry::json::<kinds::Workload>(),
     KindEntry::new::<kinds::Zone>(),

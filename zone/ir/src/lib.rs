@@ -34,6 +34,7 @@ mod route;
 mod secret;
 mod source;
 mod telemetry;
+pub mod tls;
 mod traffic;
 mod value;
 

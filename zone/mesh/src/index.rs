@@ -13,6 +13,7 @@ mod disconnected;
 mod egress;
 mod external;
 mod gateway;
+mod gateway_api;
 mod group;
 mod hostnames;
 mod ingress;
@@ -34,6 +35,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use torii_gateway_api::GatewayResolver;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_proto::torii::status::v1::ServedGateway;
 use torii_resource::policy::AnyPolicy;
@@ -121,6 +123,7 @@ pub struct Index {
     hostnames: MeshHostnames,
     decode_errors: BTreeMap<ResourceKey, String>,
     gateway_addresses: GatewaysByAddress,
+    gateway_api: GatewayResolver,
     /// Resources that zone egresses may depend on, which is almost all of them.
     egress_inputs: ResourceSet,
     /// Last known good specs, which are served while the current version of a resource is invalid.
@@ -159,6 +162,7 @@ impl Index {
             hostnames: MeshHostnames::new(zone),
             decode_errors: BTreeMap::new(),
             gateway_addresses: GatewaysByAddress::default(),
+            gateway_api: GatewayResolver::default(),
             egress_inputs: ResourceSet::default(),
             last_known_good: BTreeMap::new(),
         }
@@ -168,6 +172,7 @@ impl Index {
     #[must_use]
     pub fn with_placeholders(mut self) -> Self {
         self.context.missing_secrets = MissingSecretPolicy::Placeholder;
+        self.gateway_api.use_placeholders();
         self
     }
 
@@ -200,6 +205,10 @@ impl Index {
             .into_iter()
             .map(|resource| (resource.key.clone(), Some(resource)));
         for (key, resource) in reapply.chain(changes) {
+            if torii_resource::gateway_api::is_kind(key.kind.as_str()) {
+                self.put_gateway_api(&key, resource.as_deref(), &mut affected);
+                continue;
+            }
             // Egresses do not route to Dataplanes, and `apply_to_mesh` handles hostnames generated
             // from their tags. For ZoneIngresses only the routes matter, which `put_ingress`
             // handles.
@@ -215,6 +224,7 @@ impl Index {
         for mesh in self.meshes.values_mut() {
             mesh.finish_batch(&self.context, &mut affected);
         }
+        self.refresh_gateway_api(&mut affected);
         self.refresh_available_services(&mut affected);
         if egress_inputs_changed {
             self.invalidate_egresses(&mut affected);
@@ -253,6 +263,7 @@ impl Index {
             .collect();
         let mut stale: BTreeSet<ResourceKey> = self.decode_errors.keys().cloned().collect();
         stale.extend(self.hostnames.keys());
+        stale.extend(self.gateway_api.keys().cloned());
         // Include kinds that no table reads. Otherwise a deleted secret would stay in memory.
         stale.extend(self.egress_inputs.keys().cloned());
         for (mesh, index) in &self.meshes {

@@ -35,7 +35,7 @@ pub use model::{
 pub use model::{IndexedOtlpBackend, OtlpBackends};
 pub use protocol::Protocol;
 pub use view::{
-    AddressOutbounds, CrossMeshGateways, EgressMesh, EgressService, EgressView,
+    AddressOutbounds, ApiGatewayView, CrossMeshGateways, EgressMesh, EgressService, EgressView,
     ExternalServiceView, GatewayGroupView, GatewayView, IngressView, ListenerView,
     MissingSecretPolicy, OutboundView, SidecarView, UpstreamView, VipOutbound, VipOutbounds,
     VipTarget,

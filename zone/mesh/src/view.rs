@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use torii_gateway_api::ResolvedGateway;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::{AttachmentPoint, Policy, PolicyKind};
@@ -48,7 +49,9 @@ pub struct GatewayGroupView {
     pub upstreams: UpstreamView,
     /// The selected MeshGateway. If `None`, the proxies have no listeners.
     pub gateway: Option<Arc<Gateway>>,
-    /// The listeners of that MeshGateway, in document order.
+    /// The Gateway that the proxies name in their tags. They then have no MeshGateway.
+    pub api: Option<ApiGatewayView>,
+    /// The listeners of the MeshGateway, in document order.
     pub listeners: Vec<ListenerView>,
     /// Policies that select the proxies.
     pub(crate) policies: PolicySet,
@@ -65,6 +68,16 @@ pub struct GatewayGroupView {
     /// CA certificates of all meshes with mTLS, with this mesh last. Set only if there is a
     /// cross-mesh listener.
     pub all_cas: Vec<Arc<SecretData>>,
+}
+
+/// A Gateway of Gateway API, as bound to a gateway group.
+#[derive(Clone, Debug)]
+pub struct ApiGatewayView {
+    /// The Gateway with its routes and Services. Its mesh services are in the group's `upstreams`.
+    pub gateway: Arc<ResolvedGateway>,
+    /// The policies that select the tags of the proxies, which all listeners share. A targetRef
+    /// policy names the Gateway as the MeshGateway `NAME.NAMESPACE`.
+    pub policies: Arc<ListenerPolicies>,
 }
 
 impl GatewayGroupView {

@@ -36,6 +36,7 @@ pub fn is_needed(previous: &Resource, current: &Resource) -> bool {
         kind if kind == kinds::MeshGateway::DESCRIPTOR.name => {
             needs_previous_certificate(previous, current)
         }
+        "TLSSecret" => torii_gateway_api::needs_previous_version(previous, current),
         kind if is_external(kind) => needs_previous_tls(previous, current),
         _ => false,
     }

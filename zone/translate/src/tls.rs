@@ -1,13 +1,7 @@
-//! Parses and validates certificates, keys and CA bundles.
-//!
-//! A certificate that Envoy rejects leaves a listener warming forever or makes a cluster fail, so
-//! such certificates are rejected here with a reason.
+//! The certificates of Kuma's resources, and the names of their SDS secrets.
 
-mod certificate;
-mod pem;
-mod private_key;
 mod secret_name;
 
-pub(crate) use certificate::covers_hostname;
-pub use certificate::{CaBundle, KeyType, ServerCertificate};
 pub use secret_name::{CertificateSource, secret_name};
+pub(crate) use torii_ir::tls::covers_hostname;
+pub use torii_ir::tls::{CaBundle, KeyType, ServerCertificate};

@@ -1,6 +1,7 @@
 //! Checks that public type names are unique in the workspace, so that searches, logs and compiler
 //! errors are unambiguous. Types that are private or `pub(super)` may have any name, and so may
-//! those of `zone/ir`, which are written as `ir::Route` where they could be ambiguous.
+//! those of `zone/ir` and of Gateway API's schema, which are written as `ir::Route` and
+//! `gateway_api::Gateway` where they could be ambiguous.
 
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
@@ -27,8 +28,9 @@ fn collect(dir: &Path, in_src: bool, found: &mut BTreeMap<String, Vec<String>>) 
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         if path.is_dir() {
-            let skipped =
-                name.starts_with('.') || ["target", "tests", "fuzz", "ir"].contains(&&*name);
+            let skipped = name.starts_with('.')
+                || ["target", "tests", "fuzz", "ir"].contains(&&*name)
+                || path.ends_with("resource/src/gateway_api");
             if !skipped {
                 collect(&path, in_src || name == "src", found);
             }

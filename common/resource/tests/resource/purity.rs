@@ -6,6 +6,7 @@ const NO_IO_CRATES: [&str; 7] = [
     "common/resource",
     "common/vip",
     "zone/explain",
+    "zone/gateway-api",
     "zone/ir",
     "zone/mesh",
     "zone/render",

@@ -49,7 +49,7 @@ impl Index {
         }
     }
 
-    fn record_decode_result(
+    pub(super) fn record_decode_result(
         &mut self,
         key: &ResourceKey,
         result: Result<(), impl Display>,
@@ -94,11 +94,8 @@ impl Index {
         if name.is_empty() || resource.is_none() && !self.meshes.contains_key(name) {
             return Some(Ok(()));
         }
-        let mesh = self.meshes.entry(name.clone()).or_insert_with(|| {
-            let mut mesh = MeshIndex::new(name, &self.context.zone);
-            mesh.invalidate_addresses(self.context.kubernetes_services.services());
-            mesh
-        });
+        let mesh = self.meshes.entry(name.clone());
+        let mesh = mesh.or_insert_with(|| MeshIndex::new(name, &self.context));
         let (cross_mesh_version, had_proxies) = (mesh.cross_mesh_version(), mesh.has_proxies());
         let last_known_good = resource
             .zip(self.last_known_good.get(key))

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::tags::Tags;
 
 use crate::index::lookup::SelectorIndex;
@@ -37,6 +38,9 @@ impl Gateways {
 
     /// Returns the MeshGateway that a proxy with these tags uses.
     pub(super) fn select(&self, tags: &Tags) -> Option<&Arc<Gateway>> {
+        if tags.contains_key(GATEWAY_TAG) {
+            return None;
+        }
         let candidates = self.by_selector.candidates(tags);
         select::gateway(candidates.filter_map(|name| self.by_name.get(name)), tags)
     }

@@ -6,22 +6,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
+use torii_gateway_api::ResolvedGateway;
 use torii_proto::torii::status::v1::{ServedGateway, ServedListener};
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::meta::label;
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{
-    Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity, TargetRefPolicy,
+    Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity,
 };
 
+use crate::index::gateway_api::claimed_gateway;
 use crate::index::tables::{CrossMeshContext, ReferencedNames, Tables};
 use crate::model::{
     ChangedPolicy, Gateway, GatewayProxy, IndexedRoute, ListenerPolicies, LocalAddresses,
     PolicySet, admin_endpoint, certificates, parse_ip, secret_name,
 };
 use crate::select;
-use crate::view::{GatewayGroupView, GatewayView, ListenerView};
+use crate::view::{ApiGatewayView, GatewayGroupView, GatewayView, ListenerView};
 
 #[derive(Debug)]
 struct BoundListener {
@@ -43,6 +46,10 @@ pub(super) struct GatewayGroup {
     /// Number of members by address and admin port.
     member_addresses: BTreeMap<(IpAddr, u32), usize>,
     gateway: Option<Arc<Gateway>>,
+    /// The Gateway of Gateway API that the tags name, and the name by which policies refer to it.
+    /// The group then has one listener, with the tags of the proxies and no routes.
+    api_name: Option<(NamespacedName, String)>,
+    api_gateway: Option<Arc<ResolvedGateway>>,
     listeners: Vec<BoundListener>,
     /// Policies by merged listener tags. Listeners with the same tags share them.
     policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
@@ -74,6 +81,11 @@ impl GatewayGroup {
             members: BTreeMap::new(),
             member_addresses: BTreeMap::new(),
             gateway: None,
+            api_name: claimed_gateway(&proxy.tags).map(|name| {
+                let display_name = name.resource_name();
+                (name, display_name)
+            }),
+            api_gateway: None,
             listeners: Vec::new(),
             policies: BTreeMap::new(),
             services: BTreeMap::new(),
@@ -129,6 +141,12 @@ impl GatewayGroup {
                 }
             })
             .collect();
+        self.listeners
+            .extend(self.api_name.as_ref().map(|_| BoundListener {
+                tags: self.tags.clone(),
+                routes: BTreeMap::new(),
+                target_ref_routes: MatchedPolicies::default(),
+            }));
         for listener in &self.listeners {
             self.policies
                 .entry(listener.tags.clone())
@@ -144,6 +162,7 @@ impl GatewayGroup {
     /// Returns the listeners with these merged tags as targetRef policies select them.
     fn attachment<'a>(&'a self, tags: &'a Tags, tables: &'a Tables) -> Attachment<'a> {
         let name = self.gateway.as_ref().map(|gateway| &*gateway.display_name);
+        let name = name.or_else(|| self.api_name.as_ref().map(|(_, name)| name.as_str()));
         Attachment {
             proxy: ProxyAttributes {
                 identity: &self.identity,
@@ -155,7 +174,8 @@ impl GatewayGroup {
         }
     }
 
-    /// Recomputes the targetRef policies and routes of the listeners.
+    /// Recomputes the targetRef policies and routes of the listeners, or the Gateway of Gateway API
+    /// that takes the place of those routes.
     pub(super) fn match_target_refs(&mut self, tables: &Tables) -> RouteChange {
         let mut change = RouteChange::default();
         let matched = self.listener_tags().map(|tags| {
@@ -165,7 +185,7 @@ impl GatewayGroup {
         });
         let matched: Vec<_> = matched.collect();
         for (listener, matched) in self.listeners.iter_mut().zip(matched) {
-            let routes = matched.filter(TargetRefPolicy::is_route);
+            let routes = matched.filter(|policy| policy.is_route() && self.api_name.is_none());
             let others = matched.filter(|policy| !policy.is_route());
             if routes != listener.target_ref_routes {
                 listener.target_ref_routes = routes;
@@ -180,7 +200,16 @@ impl GatewayGroup {
         }
         let listeners = self.listeners.iter();
         let routes = listeners.flat_map(|listener| listener.target_ref_routes.iter());
-        let now = tables.backend_services(routes);
+        let mut now = tables.backend_services(routes);
+        let api_gateway = self
+            .api_name
+            .as_ref()
+            .and_then(|(name, _)| tables.api_gateways.get(name));
+        let used = api_gateway
+            .iter()
+            .flat_map(|gateway| gateway.mesh_services.keys());
+        now.extend(used.map(|(service, _)| service.clone()));
+        self.api_gateway = api_gateway.cloned();
         for service in now.symmetric_difference(&self.target_ref_services) {
             let count = self.services.entry(service.clone()).or_default();
             *count = if now.contains(service) {
@@ -209,6 +238,10 @@ impl GatewayGroup {
 
     pub(super) fn gateway(&self) -> Option<&Arc<Gateway>> {
         self.gateway.as_ref()
+    }
+
+    pub(super) fn api_gateway(&self) -> Option<&Arc<ResolvedGateway>> {
+        self.api_gateway.as_ref()
     }
 
     pub(super) fn members(&self) -> impl Iterator<Item = &Arc<GatewayProxy>> {
@@ -257,7 +290,12 @@ impl GatewayGroup {
     /// points to. Adding or removing a member therefore rarely changes the shared view.
     fn local_addresses(&self, tables: &Tables, context: &CrossMeshContext) -> LocalAddresses {
         let specs = self.gateway.iter().flat_map(|gateway| &gateway.listeners);
-        let listeners: BTreeSet<u32> = specs.map(|spec| spec.port).collect();
+        let api = self
+            .api_gateway
+            .iter()
+            .flat_map(|gateway| &gateway.listeners);
+        let api = api.map(|listener| listener.port);
+        let listeners: BTreeSet<u32> = specs.map(|spec| spec.port).chain(api).collect();
         let mesh = &*tables.mesh;
         let non_local: BTreeSet<(IpAddr, u32)> = self
             .services
@@ -447,6 +485,10 @@ impl GatewayGroup {
             tags: self.tags.clone(),
             upstreams,
             gateway: self.gateway.clone(),
+            api: self.api_gateway.clone().map(|gateway| ApiGatewayView {
+                gateway,
+                policies: self.policies.get(&self.tags).cloned().unwrap_or_default(),
+            }),
             listeners: specs
                 .zip(&self.listeners)
                 .enumerate()

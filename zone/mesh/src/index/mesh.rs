@@ -72,9 +72,9 @@ pub(super) struct MeshIndex {
 }
 
 impl MeshIndex {
-    pub(super) fn new(mesh: &str, zone: &Arc<str>) -> Self {
-        Self {
-            tables: Tables::new(mesh, zone),
+    pub(super) fn new(mesh: &str, context: &CrossMeshContext) -> Self {
+        let mut index = Self {
+            tables: Tables::new(mesh, &context.zone),
             target_refs: TargetRefState::default(),
             proxies: BTreeMap::new(),
             groups: BTreeMap::new(),
@@ -89,7 +89,9 @@ impl MeshIndex {
             hostname_changes: HostnameChanges::default(),
             shadowed: OnceLock::new(),
             address_changes: Vec::new(),
-        }
+        };
+        index.invalidate_addresses(context.kubernetes_services.services());
+        index
     }
 
     pub(super) fn group(&self, name: &str) -> Option<&GatewayGroup> {

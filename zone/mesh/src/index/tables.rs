@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_gateway_api::ResolvedGateway;
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{PolicyTable, TargetRefPolicy};
 use torii_vip::ActiveVipCidrs;
@@ -35,6 +37,7 @@ pub(super) struct Tables {
     pub(super) settings: Option<Arc<MeshSettings>>,
     pub(super) dataplanes: Dataplanes,
     pub(super) gateways: Gateways,
+    pub(super) api_gateways: BTreeMap<NamespacedName, Arc<ResolvedGateway>>,
     pub(super) routes: Routes,
     pub(super) services: Services,
     pub(super) last_protocols: LastKnownProtocols,
@@ -58,6 +61,7 @@ impl Tables {
             settings: None,
             dataplanes: Dataplanes::default(),
             gateways: Gateways::default(),
+            api_gateways: BTreeMap::new(),
             routes: Routes::default(),
             services: Services::default(),
             last_protocols: LastKnownProtocols::default(),
@@ -203,6 +207,7 @@ impl Tables {
         self.settings.is_none()
             && self.dataplanes.is_empty()
             && self.gateways.is_empty()
+            && self.api_gateways.is_empty()
             && self.routes.is_empty()
             && self.services.is_empty()
             && self.externals.is_empty()

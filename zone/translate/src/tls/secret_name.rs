@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use torii_ir::SecretName;
 
-use crate::tls::certificate::ServerCertificate;
+use crate::tls::ServerCertificate;
 
 /// The `DataSource` kind of a listener certificate and the value that identifies it.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use torii_gateway_api::ResolvedGateway;
+use torii_resource::gateway_api::{GATEWAY_TAG, NamespacedName};
 use torii_resource::json_kind::JsonKind;
+use torii_resource::tags::Tags;
 use torii_resource::{Resource, ResourceKey, kinds, registry};
 
 use crate::index::hostnames::HostnameChanges;
@@ -223,6 +226,33 @@ impl MeshIndex {
                 invalidate_group(&mut group, affected);
             }
             self.groups.insert(name, group);
+        }
+    }
+
+    /// Adds, replaces or removes a Gateway of Gateway API.
+    pub(in crate::index) fn put_api_gateway(
+        &mut self,
+        name: &NamespacedName,
+        new: Option<Arc<ResolvedGateway>>,
+        affected: &mut AffectedProxies,
+    ) {
+        match new {
+            Some(new) => self.tables.api_gateways.insert(name.clone(), new),
+            None => self.tables.api_gateways.remove(name),
+        };
+        let selector = Tags::from([(GATEWAY_TAG.to_owned(), name.to_string())]);
+        let mut candidates = BTreeSet::new();
+        self.by_proxy_tags
+            .collect_candidates(&[selector], &mut candidates);
+        for name in candidates {
+            let Some(group) = self.groups.get_mut(&name) else {
+                continue;
+            };
+            for service in group.match_target_refs(&self.tables).services {
+                let uses = group.uses(&service);
+                set_service_user(&mut self.groups_by_service, &service, &name, uses);
+            }
+            invalidate_group(group, affected);
         }
     }
 

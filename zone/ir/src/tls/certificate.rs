@@ -10,10 +10,9 @@ use x509_parser::oid_registry::Oid;
 use x509_parser::prelude::FromDer as _;
 use x509_parser::public_key::PublicKey as LeafKey;
 
-use torii_ir::{self as ir, SecretString};
-
 use crate::tls::pem::{self, Block};
 use crate::tls::private_key::{self, PrivateKey, PublicKey};
+use crate::{Certificate, SecretString};
 
 /// OID of the TLS Feature extension (RFC 7633), which requires OCSP stapling.
 const TLS_FEATURE_OID: &str = "1.3.6.1.5.5.7.1.24";
@@ -116,6 +115,15 @@ impl ServerCertificate {
         Self::from_chain_and_key(chain, key).map_err(cert_error)
     }
 
+    /// Parses the `tls.crt` and `tls.key` of a Kubernetes Secret for a listener.
+    ///
+    /// # Errors
+    /// Fails like [`Self::parse`], but ignores blocks of other types.
+    pub fn parse_pair(certificate: &[u8], key: &[u8]) -> Result<Self, String> {
+        let parsed = Self::parse_client(certificate, key).map_err(|(_, reason)| reason)?;
+        Self::parse([&parsed.chain, parsed.key.expose()].concat().as_bytes())
+    }
+
     fn from_chain_and_key(chain: Vec<Vec<u8>>, key: Key) -> Result<Self, String> {
         let leaf = chain
             .first()
@@ -136,7 +144,7 @@ impl ServerCertificate {
     }
 
     /// Returns a placeholder for a certificate that is not available in offline translation.
-    pub(crate) fn placeholder(description: &str) -> Self {
+    pub fn placeholder(description: &str) -> Self {
         Self {
             key_type: KeyType::Rsa,
             chain: format!("<certificates {description}>"),
@@ -146,7 +154,7 @@ impl ServerCertificate {
     }
 }
 
-impl From<ServerCertificate> for ir::Certificate {
+impl From<ServerCertificate> for Certificate {
     fn from(ServerCertificate { chain, key, .. }: ServerCertificate) -> Self {
         Self { chain, key }
     }
@@ -154,7 +162,7 @@ impl From<ServerCertificate> for ir::Certificate {
 
 /// Returns whether a certificate for `hosts` covers a listener's hostname. For a wildcard hostname,
 /// it must cover at least one subdomain.
-pub(crate) fn covers_hostname(hosts: &[String], listener: &str) -> bool {
+pub fn covers_hostname(hosts: &[String], listener: &str) -> bool {
     let listener = listener.to_ascii_lowercase();
     let covers = |host: &String| {
         let host = host.to_ascii_lowercase();
@@ -238,6 +246,12 @@ impl CaBundle {
     /// Returns a placeholder for a bundle that is not available in offline translation.
     pub fn placeholder() -> Self {
         Self("<certificates of the authority>".to_owned())
+    }
+
+    /// Returns a bundle with the certificates of both.
+    #[must_use]
+    pub fn join(&self, other: &Self) -> Self {
+        Self(format!("{}\n{}", self.0, other.0))
     }
 
     /// Returns the PEM text.

@@ -1,7 +1,17 @@
 //! Tests every rule of gateway-xds §7.1 and Envoy's additional requirements.
 
 use super::*;
-use crate::testing::fixture;
+
+/// Includes a certificate or key. `zone/render/tests/tls/make.sh` generates them.
+macro_rules! fixture {
+    ($name:literal) => {
+        include_str!(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../render/tests/tls/",
+            $name
+        ))
+    };
+}
 
 const RSA_KEY: &str = fixture!("rsa-2048.key");
 const RSA: &str = fixture!("rsa-2048.crt");

@@ -1,0 +1,112 @@
+//! Kubernetes Gateway API: the kinds of its standard channel, the Kubernetes objects that they refer
+//! to, and their status (decision 024).
+//!
+//! A resource is named `NAME.NAMESPACE`, belongs to no mesh, and holds the object's `spec` as
+//! written. Its labels carry the rest of the object's metadata ([`SourceMeta`]).
+//!
+//! Enumerations are strings, because a newer API server may accept values that this version does
+//! not know. The resolver reports those as `UnsupportedValue`.
+//!
+//! The types have Gateway API's names. Write them as `gateway_api::Gateway` where they could be
+//! ambiguous.
+
+mod gateway;
+mod http_route;
+mod meta;
+mod policy;
+mod reference;
+pub mod status;
+mod stream_route;
+mod supporting;
+
+use crate::kind::{Access, Descriptor, Scope, SyncFlags};
+
+pub use gateway::{
+    AllowedListeners, AllowedRoutes, BackendTls, FrontendTls, FrontendTlsConfig,
+    FrontendValidation, Gateway, GatewayAddress, GatewayClass, GatewayTls, Infrastructure,
+    LabelRequirement, LabelSelector, Listener, ListenerSet, ListenerTls, NamespaceSelection,
+    PortTls, RouteGroupKind,
+};
+pub use http_route::{
+    CorsFilter, Filter, Fraction, GRPCRoute, GrpcMatch, GrpcMethodMatch, GrpcRule, HTTPRoute,
+    Header, HeaderFilter, HttpBackendRef, HttpRouteMatch, HttpRule, MirrorFilter, NamedMatch,
+    PathMatch, PathModifier, RedirectFilter, RewriteFilter, RouteRetry, RouteTimeouts,
+};
+pub use meta::{NamespacedName, SourceMeta, label};
+pub use policy::{
+    BackendTLSPolicy, BackendValidation, GrantFrom, GrantTo, PolicyTarget, ReferenceGrant,
+    SubjectAltName,
+};
+pub use reference::{BackendRef, ObjectRef, ParentRef};
+pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
+pub use supporting::{
+    BackendEndpoint, BackendPort, BackendService, CABundle, KubernetesNamespace, TLSSecret,
+};
+
+/// The API group of the kinds.
+pub const GROUP: &str = "gateway.networking.k8s.io";
+/// The API group of backends in the mesh: `MeshService` and `ExternalService`.
+pub const MESH_GROUP: &str = "kuma.io";
+/// The `controllerName` of Torii's GatewayClasses.
+pub const CONTROLLER: &str = "torii.io/gateway-controller";
+/// The class of Gateways that are served in their own zone.
+pub const LOCAL_CLASS: &str = "torii";
+/// The class of Gateways that are written at the global control plane and served in its zones.
+pub const GLOBAL_CLASS: &str = "torii-global";
+/// The gateway tag with which a Dataplane names its Gateway, as `NAMESPACE/NAME`.
+pub const GATEWAY_TAG: &str = "torii.io/gateway";
+
+/// The kinds of the API group.
+pub const KINDS: [&str; 10] = [
+    "BackendTLSPolicy",
+    "GRPCRoute",
+    "Gateway",
+    "GatewayClass",
+    "HTTPRoute",
+    "ListenerSet",
+    "ReferenceGrant",
+    "TCPRoute",
+    "TLSRoute",
+    "UDPRoute",
+];
+
+/// The kinds that hold what Torii reads from the core Kubernetes objects that [`KINDS`] refer to.
+pub const SUPPORTING_KINDS: [&str; 4] = [
+    "BackendService",
+    "CABundle",
+    "KubernetesNamespace",
+    "TLSSecret",
+];
+
+/// Returns whether a kind is one of [`KINDS`] or [`SUPPORTING_KINDS`].
+pub fn is_kind(kind: &str) -> bool {
+    KINDS.contains(&kind) || SUPPORTING_KINDS.contains(&kind)
+}
+
+/// Returns the `kuma.io/service` of a Gateway's proxies, which is their identity in the mesh.
+///
+/// Kubernetes names have no underscores, so no other Gateway, Service or MeshGatewayInstance has
+/// the same one.
+pub fn service_name(gateway: &NamespacedName) -> String {
+    format!("{}_{}_gateway", gateway.name, gateway.namespace)
+}
+
+/// Describes a namespaced kind that users write on either control plane.
+const fn descriptor(
+    name: &'static str,
+    plural: &'static str,
+    short_names: &'static [&'static str],
+) -> Descriptor {
+    Descriptor {
+        name,
+        plural,
+        aliases: &[],
+        short_names,
+        scope: Scope::Global,
+        sync: SyncFlags::GLOBAL_TO_ZONE_AND_LOCAL,
+        access: Access::Open,
+        message: "",
+        hashed: false,
+        namespaced: true,
+    }
+}

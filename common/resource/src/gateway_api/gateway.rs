@@ -1,0 +1,281 @@
+//! GatewayClass, Gateway and ListenerSet.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{ObjectRef, ParentRef, descriptor};
+use crate::json_kind::JsonKind;
+use crate::kind::Descriptor;
+
+/// Names the controller that serves a class of Gateways.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GatewayClass {
+    /// Torii's is `torii.io/gateway-controller`.
+    pub controller_name: String,
+    /// Settings for all Gateways of the class.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parameters_ref: Option<ObjectRef>,
+    /// Free text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+}
+
+impl JsonKind for GatewayClass {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        namespaced: false,
+        ..descriptor("GatewayClass", "gatewayclasses", &["gc"])
+    };
+}
+
+/// A set of listeners, and the proxies that serve them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Gateway {
+    /// Name of the GatewayClass.
+    pub gateway_class_name: String,
+    /// From 1 to 64.
+    pub listeners: Vec<Listener>,
+    /// The addresses to request.
+    pub addresses: Vec<GatewayAddress>,
+    /// Settings of the Deployment and Service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub infrastructure: Option<Infrastructure>,
+    /// The ListenerSets that may attach. By default none may.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allowed_listeners: Option<AllowedListeners>,
+    /// Client certificates in both directions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<GatewayTls>,
+}
+
+impl JsonKind for Gateway {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = descriptor("Gateway", "gateways", &["gtw"]);
+}
+
+/// Listeners that are added to a Gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ListenerSet {
+    /// The Gateway.
+    pub parent_ref: ParentRef,
+    /// From 1 to 64.
+    pub listeners: Vec<Listener>,
+}
+
+impl JsonKind for ListenerSet {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = descriptor("ListenerSet", "listenersets", &["lset"]);
+}
+
+/// A port, protocol and hostname that routes attach to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Listener {
+    /// Unique within its Gateway or ListenerSet.
+    pub name: String,
+    /// A hostname or `*.DOMAIN`. By default any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
+    /// From 1 to 65535.
+    pub port: u32,
+    /// `HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`.
+    pub protocol: String,
+    /// Required for `HTTPS` and `TLS`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<ListenerTls>,
+    /// By default, all routes of the same namespace that the protocol supports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allowed_routes: Option<AllowedRoutes>,
+}
+
+/// The TLS settings of a listener.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ListenerTls {
+    /// `Terminate` (the default) or `Passthrough`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<String>,
+    /// Secrets of type `kubernetes.io/tls`.
+    pub certificate_refs: Vec<ObjectRef>,
+    /// Settings for other implementations. Torii defines none.
+    pub options: BTreeMap<String, String>,
+}
+
+/// The routes that may attach to a listener.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct AllowedRoutes {
+    /// Defaults to `Same`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespaces: Option<NamespaceSelection>,
+    /// Defaults to all kinds that the protocol supports.
+    pub kinds: Vec<RouteGroupKind>,
+}
+
+/// The ListenerSets that may attach to a Gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct AllowedListeners {
+    /// Defaults to `None`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespaces: Option<NamespaceSelection>,
+}
+
+/// A set of namespaces.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct NamespaceSelection {
+    /// `All`, `Same`, `Selector` or `None`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// Required for `Selector`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector: Option<LabelSelector>,
+}
+
+/// Kubernetes' label selector. All of its conditions must hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LabelSelector {
+    /// Labels that must have these values.
+    pub match_labels: BTreeMap<String, String>,
+    /// Further conditions.
+    pub match_expressions: Vec<LabelRequirement>,
+}
+
+impl LabelSelector {
+    /// Returns whether the labels match. An unknown operator matches nothing.
+    pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
+        let holds = |requirement: &LabelRequirement| {
+            let value = labels.get(&requirement.key);
+            let is_listed = value.is_some_and(|value| requirement.values.contains(value));
+            match requirement.operator.as_str() {
+                "In" => is_listed,
+                "NotIn" => !is_listed,
+                "Exists" => value.is_some(),
+                "DoesNotExist" => value.is_none(),
+                _ => false,
+            }
+        };
+        (self.match_labels.iter()).all(|(key, value)| labels.get(key) == Some(value))
+            && self.match_expressions.iter().all(holds)
+    }
+}
+
+/// A condition on one label.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LabelRequirement {
+    /// The label.
+    pub key: String,
+    /// `In`, `NotIn`, `Exists` or `DoesNotExist`.
+    pub operator: String,
+    /// The values for `In` and `NotIn`.
+    pub values: Vec<String>,
+}
+
+/// A kind of route.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RouteGroupKind {
+    /// Defaults to `gateway.networking.k8s.io`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// For example `HTTPRoute`.
+    pub kind: String,
+}
+
+/// An address of a Gateway.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, utoipa::ToSchema,
+)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GatewayAddress {
+    /// `IPAddress` (the default) or `Hostname`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub r#type: Option<String>,
+    /// Empty requests any address of the type.
+    pub value: String,
+}
+
+/// Settings of the objects that are created for a Gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Infrastructure {
+    /// Added to the Deployment, its pods and the Service.
+    pub labels: BTreeMap<String, String>,
+    /// Added to the Deployment, its pods and the Service.
+    pub annotations: BTreeMap<String, String>,
+    /// An object with further settings, in the Gateway's namespace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parameters_ref: Option<ObjectRef>,
+}
+
+/// The TLS settings of all listeners and backends of a Gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GatewayTls {
+    /// Connections to backends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend: Option<BackendTls>,
+    /// Connections from clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub frontend: Option<FrontendTls>,
+}
+
+/// The TLS settings of connections to backends.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BackendTls {
+    /// The Secret with the certificate that the Gateway presents.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_certificate_ref: Option<ObjectRef>,
+}
+
+/// The validation of client certificates on HTTPS listeners.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FrontendTls {
+    /// Applies to the ports that `perPort` does not list.
+    pub default: FrontendTlsConfig,
+    /// Replaces `default` for single ports.
+    pub per_port: Vec<PortTls>,
+}
+
+/// The validation of client certificates on one port.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PortTls {
+    /// From 1 to 65535.
+    pub port: u32,
+    /// The settings.
+    pub tls: FrontendTlsConfig,
+}
+
+/// Whether client certificates are validated.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FrontendTlsConfig {
+    /// If absent, no certificate is requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validation: Option<FrontendValidation>,
+}
+
+/// The requirements for client certificates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FrontendValidation {
+    /// ConfigMaps with the key `ca.crt`.
+    pub ca_certificate_refs: Vec<ObjectRef>,
+    /// `AllowValidOnly` (the default) or `AllowInsecureFallback`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<String>,
+}

@@ -1,0 +1,117 @@
+//! ReferenceGrant and BackendTLSPolicy.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{ObjectRef, descriptor};
+use crate::json_kind::JsonKind;
+use crate::kind::Descriptor;
+
+/// Allows objects in other namespaces to refer to objects in its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ReferenceGrant {
+    /// The objects that may refer.
+    pub from: Vec<GrantFrom>,
+    /// The objects that they may refer to.
+    pub to: Vec<GrantTo>,
+}
+
+impl JsonKind for ReferenceGrant {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = descriptor("ReferenceGrant", "referencegrants", &["refgrant"]);
+}
+
+/// All objects of one kind in one namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GrantFrom {
+    /// For example `gateway.networking.k8s.io`.
+    pub group: String,
+    /// For example `HTTPRoute`.
+    pub kind: String,
+    /// Their namespace.
+    pub namespace: String,
+}
+
+/// Objects in the ReferenceGrant's namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GrantTo {
+    /// Empty for the core group.
+    pub group: String,
+    /// For example `Service`.
+    pub kind: String,
+    /// By default all objects of the kind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+}
+
+/// Makes Gateways connect to a Service with TLS.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BackendTLSPolicy {
+    /// Services in the same namespace.
+    pub target_refs: Vec<PolicyTarget>,
+    /// The requirements for the backend's certificate.
+    pub validation: BackendValidation,
+    /// Settings for other implementations. Torii defines none.
+    pub options: BTreeMap<String, String>,
+}
+
+impl JsonKind for BackendTLSPolicy {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor =
+        descriptor("BackendTLSPolicy", "backendtlspolicies", &["btlspolicy"]);
+}
+
+/// A Service, or one of its ports.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PolicyTarget {
+    /// Empty.
+    pub group: String,
+    /// `Service`.
+    pub kind: String,
+    /// Name of the Service.
+    pub name: String,
+    /// Name of the port. By default all ports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub section_name: Option<String>,
+}
+
+/// The requirements for a backend's certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BackendValidation {
+    /// ConfigMaps with the key `ca.crt`, in the same namespace.
+    pub ca_certificate_refs: Vec<ObjectRef>,
+    /// `System` selects the trust store of the proxy's host instead.
+    #[serde(
+        rename = "wellKnownCACertificates",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub well_known_ca_certificates: Option<String>,
+    /// The SNI. The certificate must have this name unless `subjectAltNames` is set.
+    pub hostname: String,
+    /// The certificate must have one of these.
+    pub subject_alt_names: Vec<SubjectAltName>,
+}
+
+/// A name in a certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct SubjectAltName {
+    /// `Hostname` or `URI`.
+    pub r#type: String,
+    /// A DNS name or `*.DOMAIN`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
+    /// For example a SPIFFE ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uri: Option<String>,
+}

@@ -1,0 +1,122 @@
+//! What Torii stores of the Namespaces, Services, Secrets and ConfigMaps that Gateway API objects
+//! refer to.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::descriptor;
+use crate::json_kind::JsonKind;
+use crate::kind::{Access, Descriptor, SyncFlags};
+
+/// A Namespace. One that is not stored has only the label `kubernetes.io/metadata.name`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct KubernetesNamespace {
+    /// Its labels, which `allowedRoutes` and `allowedListeners` select.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl JsonKind for KubernetesNamespace {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        namespaced: false,
+        ..descriptor("KubernetesNamespace", "kubernetesnamespaces", &[])
+    };
+}
+
+/// A Service and its EndpointSlices. It never leaves its zone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BackendService {
+    /// Whether the type is `ExternalName`, which routes may not use.
+    pub is_external_name: bool,
+    /// The ports of the Service.
+    pub ports: Vec<BackendPort>,
+}
+
+impl JsonKind for BackendService {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        sync: SyncFlags::ZONE_ONLY,
+        ..descriptor("BackendService", "backendservices", &[])
+    };
+}
+
+/// A port of a Service, with the endpoints that its slices list under the same port name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BackendPort {
+    /// Empty if the port has no name.
+    pub name: String,
+    /// The port that routes refer to.
+    pub port: u32,
+    /// `TCP` (the default), `UDP` or `SCTP`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<String>,
+    /// For example `kubernetes.io/h2c`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app_protocol: Option<String>,
+    /// Those that are serving, sorted and without duplicates.
+    pub endpoints: Vec<BackendEndpoint>,
+}
+
+/// An endpoint that is ready, or that is terminating but still serves.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackendEndpoint {
+    /// The address of the pod.
+    pub address: IpAddr,
+    /// The port on that address.
+    pub port: u32,
+    /// If true, it gets traffic only while no other endpoint is ready.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_terminating: bool,
+    /// The mesh of the pod's sidecar, if this port is redirected to one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mesh: Option<String>,
+}
+
+/// A Secret of type `kubernetes.io/tls`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TLSSecret {
+    /// `tls.crt`: the chain in PEM format.
+    pub certificate: String,
+    /// `tls.key`: the private key in PEM format.
+    pub key: String,
+}
+
+impl fmt::Debug for TLSSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TLSSecret").finish_non_exhaustive()
+    }
+}
+
+impl JsonKind for TLSSecret {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        access: Access::Admin,
+        ..descriptor("TLSSecret", "tlssecrets", &[])
+    };
+}
+
+/// A ConfigMap that is referred to for its CA certificates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct CABundle {
+    /// `ca.crt` in PEM format. Empty if the ConfigMap lacks the key.
+    pub certificates: String,
+}
+
+impl JsonKind for CABundle {
+    type Spec = Self;
+
+    const DESCRIPTOR: Descriptor = descriptor("CABundle", "cabundles", &[]);
+}

@@ -1,0 +1,286 @@
+//! Resolves the backends of routes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_resource::gateway_api::{self as api, BackendPort, NamespacedName, SourceMeta};
+use torii_resource::targetref::TargetKind;
+
+use crate::backend_tls::TlsPolicyTable;
+use crate::dependencies::ResolverInput;
+use crate::gateway::RouteParent;
+use crate::model::{BackendTarget, BackendUse, ResolvedService, ServicePortUse};
+use crate::objects::ApiObjects;
+use crate::reference::{ApiFailure, ObjectReader, placeholder};
+
+/// A reference to a service in a mesh.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MeshBackend {
+    /// The instances or ExternalServices with this `kuma.io/service` tag.
+    Tag(String),
+    /// A port of a MeshService, MeshMultiZoneService or MeshExternalService.
+    Resource {
+        /// One of those kinds.
+        kind: TargetKind,
+        /// Only a MeshService has a namespace.
+        name: NamespacedName,
+        /// `None` for a MeshExternalService.
+        port: Option<u32>,
+    },
+}
+
+/// Returns the `kuma.io/service` of a backend in the mesh with this name, if it exists in any zone.
+pub type MeshServiceLookup<'a> = &'a dyn Fn(&str, &MeshBackend) -> Option<Arc<str>>;
+
+/// The results of the lookups that routes depend on.
+pub(crate) type MeshLookups = BTreeMap<(Arc<str>, MeshBackend), Option<Arc<str>>>;
+
+/// Resolves the backends of one route.
+pub(crate) struct RouteBackends<'a, 'b> {
+    pub(crate) reader: &'a mut ObjectReader<'b>,
+    pub(crate) policies: &'a TlsPolicyTable,
+    pub(crate) mesh: (MeshServiceLookup<'a>, &'a mut MeshLookups),
+    pub(crate) route: &'a SourceMeta,
+    pub(crate) parents: &'a [&'a RouteParent],
+    pub(crate) usage: BackendUse,
+    /// The valid references, including Services whose BackendTLSPolicy is invalid.
+    pub(crate) used: BTreeSet<BackendTarget>,
+    pub(crate) failures: Vec<ApiFailure>,
+}
+
+impl RouteBackends<'_, '_> {
+    /// Returns the target of a reference, and records why it is invalid if it is.
+    pub(crate) fn resolve(&mut self, reference: &api::BackendRef, field: &str) -> BackendTarget {
+        let namespace = reference
+            .namespace
+            .as_deref()
+            .unwrap_or(&self.route.name.namespace);
+        let name = NamespacedName::new(namespace, &reference.name);
+        let target = match (
+            reference.group.as_str(),
+            reference.kind.as_deref().unwrap_or("Service"),
+        ) {
+            ("", "Service") => self.service(name, reference.port),
+            (api::MESH_GROUP, kind) => self.mesh_service(kind, name, reference.port),
+            (_, kind) => Err(unsupported_kind(kind)),
+        };
+        target.unwrap_or_else(|failure| {
+            self.failures.push(failure.at(field));
+            BackendTarget::Invalid
+        })
+    }
+
+    fn service(
+        &mut self,
+        service: NamespacedName,
+        port: Option<u32>,
+    ) -> Result<BackendTarget, ApiFailure> {
+        self.reader.permit(self.route, ("", "Service"), &service)?;
+        let not_found = |message: String| ApiFailure::new("BackendNotFound", message);
+        let port = port.ok_or_else(|| not_found("a Service needs a port".to_owned()))?;
+        self.reader.depend_on("BackendService", &service);
+        let (objects, usage) = (self.reader.objects, self.usage);
+        let used = ServicePortUse {
+            service,
+            port,
+            usage,
+        };
+        let service = &used.service;
+        let port_name = match objects.services.find(service, false) {
+            Some(found) if found.spec.is_external_name => {
+                let message = format!(
+                    "Service {service} has the type ExternalName, which is not supported: use an ExternalService"
+                );
+                return Err(ApiFailure::new("InvalidKind", message));
+            }
+            Some(found) => match find_port(&found.spec, &used) {
+                Some((_, port)) => port.name.as_str(),
+                None if found.spec.ports.iter().any(|other| other.port == port) => {
+                    let message = format!(
+                        "port {port} of Service {service} has another protocol than the route"
+                    );
+                    return Err(ApiFailure::new("UnsupportedProtocol", message));
+                }
+                None => return Err(not_found(format!("Service {service} has no port {port}"))),
+            },
+            None => match self.fallback(&used) {
+                Some(target) => return Ok(target),
+                None if objects.has_placeholders => "",
+                None => return Err(not_found(format!("Service {service} not found"))),
+            },
+        };
+        self.reader
+            .inputs
+            .insert(ResolverInput::BackendTls(service.clone()));
+        let policy = self
+            .policies
+            .of_port(service, port_name)
+            .filter(|_| takes_policy(usage));
+        let target = BackendTarget::Service(used);
+        self.used.insert(target.clone());
+        Ok(match policy.is_some_and(|policy| policy.tls.is_err()) {
+            true => BackendTarget::Invalid,
+            false => target,
+        })
+    }
+
+    /// Returns the mesh service that stands for a Service that the zone lacks. Only a global route
+    /// falls back to it.
+    fn fallback(&mut self, used: &ServicePortUse) -> Option<BackendTarget> {
+        if !self.route.is_global || self.usage == BackendUse::Udp {
+            return None;
+        }
+        self.find_in_mesh(&MeshBackend::Tag(used.mesh_name()))
+    }
+
+    fn mesh_service(
+        &mut self,
+        kind: &str,
+        name: NamespacedName,
+        port: Option<u32>,
+    ) -> Result<BackendTarget, ApiFailure> {
+        let unqualified = |kind| MeshBackend::Resource {
+            kind,
+            name: NamespacedName::new("", &name.name),
+            port,
+        };
+        let (backend, namespace) = match kind {
+            "MeshService" if port.is_some() && !name.name.contains('_') => {
+                let (kind, namespace) = (TargetKind::MeshService, name.namespace.clone());
+                (
+                    MeshBackend::Resource {
+                        kind,
+                        name: name.clone(),
+                        port,
+                    },
+                    Some(namespace),
+                )
+            }
+            "MeshService" | "ExternalService" => (
+                MeshBackend::Tag(name.name.to_string()),
+                namespace_in_tag(&name.name).map(Arc::from),
+            ),
+            "MeshMultiZoneService" => (unqualified(TargetKind::MeshMultiZoneService), None),
+            "MeshExternalService" => (unqualified(TargetKind::MeshExternalService), None),
+            kind => return Err(unsupported_kind(kind)),
+        };
+        // A service without a namespace is reached with the Gateway's identity, so the Gateway's
+        // namespace decides who may use it.
+        let of_gateways = self
+            .parents
+            .iter()
+            .map(|parent| parent.gateway.namespace.clone());
+        let owners: BTreeSet<_> =
+            namespace.map_or_else(|| of_gateways.collect(), |own| [own].into());
+        for namespace in owners {
+            let name = NamespacedName {
+                namespace,
+                name: name.name.clone(),
+            };
+            self.reader
+                .permit(self.route, (api::MESH_GROUP, kind), &name)?;
+        }
+        if self.usage == BackendUse::Udp {
+            return Err(ApiFailure::new(
+                "UnsupportedProtocol",
+                "the mesh does not carry UDP: use a Service",
+            ));
+        }
+        self.find_in_mesh(&backend).ok_or_else(|| {
+            let message = format!(
+                "{kind} {} not found in any zone of the Gateway's mesh",
+                name.name
+            );
+            ApiFailure::new("BackendNotFound", message)
+        })
+    }
+
+    fn find_in_mesh(&mut self, backend: &MeshBackend) -> Option<BackendTarget> {
+        let (lookup, results) = &mut self.mesh;
+        let service = self.parents.iter().find_map(|parent| {
+            self.reader
+                .inputs
+                .insert(ResolverInput::Mesh(parent.mesh.clone(), backend.clone()));
+            let result = results.entry((parent.mesh.clone(), backend.clone()));
+            result
+                .or_insert_with(|| lookup(&parent.mesh, backend))
+                .clone()
+        });
+        let target = BackendTarget::Mesh(service?, self.usage);
+        self.used.insert(target.clone());
+        Some(target)
+    }
+}
+
+fn unsupported_kind(kind: &str) -> ApiFailure {
+    let message = format!(
+        "unsupported kind {kind:?}: use Service, or MeshService, MeshMultiZoneService, MeshExternalService or ExternalService with the group kuma.io"
+    );
+    ApiFailure::new("InvalidKind", message)
+}
+
+/// Returns the namespace in a `kuma.io/service` of the form `NAME_NAMESPACE_svc[_PORT]` or
+/// `NAME_NAMESPACE_gateway`.
+fn namespace_in_tag(tag: &str) -> Option<&str> {
+    let mut parts = tag.split('_');
+    let namespace = parts.nth(1)?;
+    matches!(parts.next(), Some("svc" | "gateway")).then_some(namespace)
+}
+
+fn takes_policy(usage: BackendUse) -> bool {
+    !matches!(usage, BackendUse::TlsPassthrough | BackendUse::Udp)
+}
+
+fn find_port<'a>(
+    service: &'a api::BackendService,
+    used: &ServicePortUse,
+) -> Option<(usize, &'a BackendPort)> {
+    let protocol = if used.usage == BackendUse::Udp {
+        "UDP"
+    } else {
+        "TCP"
+    };
+    let mut ports = service.ports.iter().enumerate();
+    ports.find(|(_, port)| {
+        port.port == used.port && port.protocol.as_deref().unwrap_or("TCP") == protocol
+    })
+}
+
+/// Returns a port with its endpoints, or `None` if it is missing or its BackendTLSPolicy is invalid.
+pub(crate) fn resolve_service(
+    used: &ServicePortUse,
+    objects: &ApiObjects,
+    policies: &TlsPolicyTable,
+) -> Option<ResolvedService> {
+    let assumed = BackendPort::default();
+    let (source, port) = match objects.services.find(&used.service, false) {
+        Some(service) => {
+            let (index, port) = find_port(&service.spec, used)?;
+            (service.field(format!("spec.ports[{index}]")), port)
+        }
+        None if objects.has_placeholders => (
+            placeholder("BackendService", &used.service).field("spec"),
+            &assumed,
+        ),
+        None => return None,
+    };
+    let policy = policies
+        .of_port(&used.service, &port.name)
+        .filter(|_| takes_policy(used.usage));
+    let mut endpoints = port.endpoints.clone();
+    endpoints.retain(|endpoint| (1..=65_535).contains(&endpoint.port));
+    if endpoints.iter().any(|endpoint| !endpoint.is_terminating) {
+        endpoints.retain(|endpoint| !endpoint.is_terminating);
+    }
+    endpoints.sort();
+    endpoints.dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
+    Some(ResolvedService {
+        source,
+        is_http2: matches!(
+            port.app_protocol.as_deref(),
+            Some("kubernetes.io/h2c" | "http2" | "grpc")
+        ),
+        tls: policy.map(|policy| policy.tls.clone()).transpose().ok()?,
+        endpoints,
+    })
+}

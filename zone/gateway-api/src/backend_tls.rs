@@ -1,0 +1,189 @@
+//! Resolves BackendTLSPolicies, and selects the one that applies to a port of a Service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
+use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
+use torii_resource::hostname;
+
+use crate::dependencies::remove_member;
+use crate::model::ResolvedBackendTls;
+use crate::objects::ApiObject;
+use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
+
+/// A BackendTLSPolicy, valid or not.
+#[derive(Debug)]
+pub(crate) struct CheckedTlsPolicy {
+    pub(crate) meta: SourceMeta,
+    /// Services, each with the name of the port if the policy applies to only one.
+    pub(crate) targets: Vec<(NamespacedName, Option<String>)>,
+    /// Connections to the targets fail while this is an error.
+    pub(crate) tls: Result<Arc<ResolvedBackendTls>, ApiFailure>,
+    unresolved: Vec<ApiFailure>,
+}
+
+impl CheckedTlsPolicy {
+    pub(crate) fn new(
+        policy: &ApiObject<api::BackendTLSPolicy>,
+        reader: &mut ObjectReader<'_>,
+    ) -> Self {
+        let (spec, namespace) = (&policy.spec.validation, &policy.meta.name.namespace);
+        let references = (
+            &spec.ca_certificate_refs[..],
+            "spec.validation.caCertificateRefs",
+        );
+        let (ca, unresolved) = reader.ca_bundle(&policy.meta, references, "InvalidKind");
+        let tls = validate(spec).and_then(|(dns_names, uris)| {
+            if ca.is_none() && !spec.ca_certificate_refs.is_empty() {
+                let message = "there is no valid CA certificate, so requests to the targets fail";
+                return Err(ApiFailure::new("NoValidCACertificate", message));
+            }
+            Ok(Arc::new(ResolvedBackendTls {
+                source: policy.field("spec.validation"),
+                hostname: spec.hostname.to_ascii_lowercase(),
+                ca,
+                dns_names,
+                uris,
+            }))
+        });
+        let targets = policy.spec.target_refs.iter();
+        let services = targets.filter(|target| target.group.is_empty() && target.kind == "Service");
+        Self {
+            meta: policy.meta.clone(),
+            targets: services
+                .map(|target| {
+                    (
+                        NamespacedName::new(namespace, &target.name),
+                        target.section_name.clone(),
+                    )
+                })
+                .collect(),
+            tls,
+            unresolved,
+        }
+    }
+}
+
+/// Returns the DNS names and the URIs that a certificate may have.
+fn validate(spec: &api::BackendValidation) -> Result<(Vec<String>, Vec<String>), ApiFailure> {
+    let invalid = |message: &str| {
+        Err(ApiFailure::new(
+            "Invalid",
+            format!("spec.validation.{message}"),
+        ))
+    };
+    let Some(sni) = hostname::normalize(&spec.hostname).filter(|name| !name.starts_with('*'))
+    else {
+        return invalid("hostname: must be a DNS name");
+    };
+    if spec.ca_certificate_refs.is_empty()
+        && spec.well_known_ca_certificates.as_deref() != Some("System")
+    {
+        return invalid("wellKnownCACertificates: must be System unless caCertificateRefs is set");
+    }
+    let (mut dns_names, mut uris) = (Vec::new(), Vec::new());
+    for (index, name) in spec.subject_alt_names.iter().enumerate() {
+        match (name.r#type.as_str(), &name.hostname, &name.uri) {
+            ("Hostname", Some(name), _) if !name.is_empty() => dns_names.push(name.clone()),
+            ("URI", _, Some(uri)) if !uri.is_empty() => uris.push(uri.clone()),
+            _ => {
+                return invalid(&format!(
+                    "subjectAltNames[{index}]: must be a Hostname or a URI"
+                ));
+            }
+        }
+    }
+    if spec.subject_alt_names.is_empty() {
+        dns_names.push(sni);
+    }
+    Ok((dns_names, uris))
+}
+
+/// All BackendTLSPolicies.
+#[derive(Debug, Default)]
+pub(crate) struct TlsPolicyTable {
+    by_key: BTreeMap<ResourceKey, CheckedTlsPolicy>,
+    by_service: BTreeMap<NamespacedName, BTreeSet<ResourceKey>>,
+}
+
+impl TlsPolicyTable {
+    /// Adds, replaces or removes a policy. Returns the Services that either version targets.
+    pub(crate) fn put(
+        &mut self,
+        key: &ResourceKey,
+        new: Option<CheckedTlsPolicy>,
+    ) -> Vec<NamespacedName> {
+        let mut services = Vec::new();
+        for (service, _) in self
+            .by_key
+            .remove(key)
+            .into_iter()
+            .flat_map(|old| old.targets)
+        {
+            remove_member(&mut self.by_service, &service, key);
+            services.push(service);
+        }
+        for (service, _) in new.iter().flat_map(|new| &new.targets) {
+            (self.by_service.entry(service.clone()).or_default()).insert(key.clone());
+            services.push(service.clone());
+        }
+        self.by_key.extend(new.map(|new| (key.clone(), new)));
+        services
+    }
+
+    pub(crate) fn get(&self, key: &ResourceKey) -> Option<&CheckedTlsPolicy> {
+        self.by_key.get(key)
+    }
+
+    pub(crate) fn of_service<'a>(
+        &'a self,
+        service: &NamespacedName,
+    ) -> impl Iterator<Item = &'a CheckedTlsPolicy> + use<'a> {
+        let keys = self.by_service.get(service).into_iter().flatten();
+        keys.filter_map(|key| self.by_key.get(key))
+    }
+
+    fn oldest(&self, service: &NamespacedName, port: Option<&str>) -> Option<&CheckedTlsPolicy> {
+        let policies = self.of_service(service).filter(|policy| {
+            (policy.targets.iter())
+                .any(|(name, section)| name == service && section.as_deref() == port)
+        });
+        policies.min_by_key(|policy| policy.meta.precedence())
+    }
+
+    /// Returns the policy of a port. One that names the port wins over one for the whole Service.
+    pub(crate) fn of_port(
+        &self,
+        service: &NamespacedName,
+        port: &str,
+    ) -> Option<&CheckedTlsPolicy> {
+        (self.oldest(service, Some(port))).or_else(|| self.oldest(service, None))
+    }
+
+    /// Returns the conditions of a policy. `has_port` tells whether a Service has a named port.
+    pub(crate) fn conditions(
+        &self,
+        policy: &CheckedTlsPolicy,
+        has_port: impl Fn(&NamespacedName, &str) -> bool,
+    ) -> Vec<ApiCondition> {
+        let failure = policy.targets.iter().find_map(|(service, port)| {
+            if let Some(port) = port.as_deref().filter(|port| !has_port(service, port)) {
+                let message = format!("Service {service} has no port named {port}");
+                return Some(ApiFailure::new("TargetNotFound", message));
+            }
+            let winner = &self.oldest(service, port.as_deref())?.meta;
+            let message = format!(
+                "the older BackendTLSPolicy {} applies to Service {service}",
+                winner.name
+            );
+            (winner.key != policy.meta.key).then(|| ApiFailure::new("Conflicted", message))
+        });
+        let failure = policy.tls.as_ref().err().or(failure.as_ref());
+        vec![
+            failure.map_or_else(|| ApiCondition::ok(ACCEPTED), |why| why.condition(ACCEPTED)),
+            resolved_refs(&policy.unresolved),
+        ]
+    }
+}

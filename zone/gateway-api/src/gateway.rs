@@ -1,0 +1,273 @@
+//! Resolves a Gateway and its ListenerSets, without their routes.
+
+use std::sync::Arc;
+
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::status::{
+    ACCEPTED, ApiCondition, ListenerStatus, ObjectStatus, PROGRAMMED,
+};
+use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
+
+use crate::dependencies::ResolverInput;
+use crate::listener::{AttachmentRules, CheckedListener, PortClaims, mark_overlaps};
+use crate::model::ResolvedCertificate;
+use crate::objects::{ApiObject, MeshedGateway};
+use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs};
+
+/// A Gateway or ListenerSet as routes see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RouteParent {
+    pub(crate) key: ResourceKey,
+    pub(crate) is_global: bool,
+    pub(crate) gateway: NamespacedName,
+    pub(crate) mesh: Arc<str>,
+    /// `None` if the parent is rejected as a whole.
+    pub(crate) listeners: Option<Vec<AttachmentRules>>,
+}
+
+/// A Gateway or ListenerSet with its listeners.
+#[derive(Debug)]
+pub(crate) struct ListenerOwner {
+    pub(crate) kind: &'static str,
+    pub(crate) meta: SourceMeta,
+    /// Empty if the object is rejected as a whole.
+    pub(crate) listeners: Vec<CheckedListener>,
+    is_rejected: bool,
+    is_accepted: bool,
+    conditions: Vec<ApiCondition>,
+}
+
+impl ListenerOwner {
+    fn rejected<T>(object: &ApiObject<T>, why: &ApiFailure) -> Self {
+        Self {
+            kind: object.resource.kind,
+            meta: object.meta.clone(),
+            listeners: Vec::new(),
+            is_rejected: true,
+            is_accepted: false,
+            conditions: vec![why.condition(ACCEPTED), why.condition(PROGRAMMED)],
+        }
+    }
+
+    /// Accepts an object if any of its listeners is valid.
+    fn new<T>(
+        object: &ApiObject<T>,
+        listeners: Vec<CheckedListener>,
+        is_valid: fn(&CheckedListener) -> bool,
+    ) -> Self {
+        let invalid = listeners.iter().filter(|listener| !is_valid(listener));
+        let invalid: Vec<_> = invalid.map(|listener| &*listener.rules.name).collect();
+        let is_accepted = invalid.len() < listeners.len();
+        let message = format!(
+            "invalid listeners: {}; see their conditions",
+            invalid.join(", ")
+        );
+        let mut conditions = vec![match is_accepted && invalid.is_empty() {
+            true => ApiCondition::ok(ACCEPTED),
+            false => ApiCondition::new(ACCEPTED, is_accepted, "ListenersNotValid", &message),
+        }];
+        if !is_accepted {
+            let reason = match object.resource.kind {
+                "Gateway" => "Invalid",
+                _ => "ListenersNotValid",
+            };
+            conditions.push(ApiCondition::new(PROGRAMMED, false, reason, message));
+        }
+        Self {
+            kind: object.resource.kind,
+            meta: object.meta.clone(),
+            listeners,
+            is_rejected: false,
+            is_accepted,
+            conditions,
+        }
+    }
+
+    pub(crate) fn status(&self, listeners: Vec<ListenerStatus>) -> ObjectStatus {
+        ObjectStatus {
+            observed_generation: self.meta.generation,
+            conditions: self.conditions.clone(),
+            listeners,
+            ..ObjectStatus::default()
+        }
+    }
+}
+
+/// All Gateways with one name, and the ListenerSets that refer to it.
+#[derive(Debug)]
+pub(crate) struct GatewayListeners {
+    pub(crate) gateway: Arc<ApiObject<MeshedGateway>>,
+    /// The Gateway that is served, then the ListenerSets in order of precedence, then other
+    /// Gateways with the name.
+    pub(crate) owners: Vec<ListenerOwner>,
+    pub(crate) client_certificate: Option<Arc<ResolvedCertificate>>,
+}
+
+impl GatewayListeners {
+    /// Returns `None` if no Gateway has this name.
+    pub(crate) fn resolve(name: &NamespacedName, reader: &mut ObjectReader<'_>) -> Option<Self> {
+        let objects = reader.objects;
+        let gateway = objects.gateways.find(name, true)?;
+        let mut claims = PortClaims::default();
+        let mut resolved = Self {
+            gateway: gateway.clone(),
+            owners: Vec::new(),
+            client_certificate: None,
+        };
+        let own = match check_class(gateway, reader) {
+            Ok(()) => resolved.resolve_own(&mut claims, reader),
+            Err(why) => ListenerOwner::rejected(gateway, &why),
+        };
+        let is_rejected = own.is_rejected;
+        resolved.owners.push(own);
+
+        reader
+            .inputs
+            .insert(ResolverInput::ListenerSets(name.clone()));
+        let keys = objects.sets_by_gateway.get(name).into_iter().flatten();
+        let mut sets: Vec<_> = keys
+            .filter_map(|key| objects.listener_sets.get(key))
+            .collect();
+        sets.sort_by_key(|set| set.meta.precedence());
+        let allowed = gateway.spec.spec.allowed_listeners.as_ref();
+        let allowed = (allowed.and_then(|all| all.namespaces.as_ref()), "None");
+        for set in sets {
+            let owner = if is_rejected || set.meta.is_global && !gateway.meta.is_global {
+                let message = format!("Gateway {name} is not accepted");
+                ListenerOwner::rejected(set, &ApiFailure::new("ParentNotAccepted", message))
+            } else if !reader.selects(allowed, &name.namespace, &set.meta) {
+                let message = format!(
+                    "spec.allowedListeners of Gateway {name} does not include this namespace"
+                );
+                ListenerOwner::rejected(set, &ApiFailure::new("NotAllowed", message))
+            } else {
+                let listeners = check(&set.spec.listeners, (set, gateway), &mut claims, reader);
+                ListenerOwner::new(set, listeners, |listener| listener.served().is_some())
+            };
+            resolved.owners.push(owner);
+        }
+        let listeners = resolved
+            .owners
+            .iter_mut()
+            .flat_map(|owner| &mut owner.listeners);
+        mark_overlaps(listeners.collect());
+
+        let taken = ApiFailure::new(
+            "NameTaken",
+            format!("the zone has its own Gateway {name}: rename or delete one of the two"),
+        );
+        let others = objects
+            .gateways
+            .named(name)
+            .filter(|other| !Arc::ptr_eq(other, gateway));
+        resolved
+            .owners
+            .extend(others.map(|other| ListenerOwner::rejected(other, &taken)));
+        Some(resolved)
+    }
+
+    fn resolve_own(
+        &mut self,
+        claims: &mut PortClaims,
+        reader: &mut ObjectReader<'_>,
+    ) -> ListenerOwner {
+        let gateway = &*self.gateway;
+        let (spec, tls) = (&gateway.spec.spec, gateway.spec.spec.tls.as_ref());
+        let listeners = check(&spec.listeners, (gateway, gateway), claims, reader);
+        // A listener that waits for its certificate is accepted, so that the Gateway gets an address.
+        let mut owner = ListenerOwner::new(gateway, listeners, CheckedListener::is_accepted);
+
+        let mut unresolved = Vec::new();
+        let backend = tls.and_then(|tls| tls.backend.as_ref());
+        if let Some(reference) = backend.and_then(|tls| tls.client_certificate_ref.as_ref()) {
+            let (found, failure) =
+                reader.certificate(&gateway.meta, reference, CertificateRole::Client);
+            self.client_certificate = found;
+            unresolved.extend(failure.map(|why| why.at("spec.tls.backend.clientCertificateRef")));
+        }
+        for listener in owner
+            .listeners
+            .iter()
+            .filter(|listener| listener.has_unresolved_refs())
+        {
+            let message = format!("listener {} has invalid references", listener.rules.name);
+            unresolved.push(ApiFailure::new("ListenersNotResolved", message));
+        }
+        owner.conditions.push(resolved_refs(&unresolved));
+
+        let frontend = tls.and_then(|tls| tls.frontend.as_ref()).into_iter();
+        let configs = frontend.flat_map(|tls| {
+            tls.per_port
+                .iter()
+                .map(|port| &port.tls)
+                .chain([&tls.default])
+        });
+        let mut modes = configs.filter_map(|config| config.validation.as_ref()?.mode.as_deref());
+        if modes.any(|mode| mode == "AllowInsecureFallback") {
+            owner.conditions.push(ApiCondition::new(
+                "InsecureFrontendValidationMode",
+                true,
+                "ConfigurationChanged",
+                "clients without a valid certificate are accepted",
+            ));
+        }
+        owner
+    }
+
+    /// Returns whether proxies may serve the Gateway.
+    pub(crate) fn is_served(&self) -> bool {
+        self.owners.first().is_some_and(|own| !own.is_rejected)
+    }
+
+    pub(crate) fn accepted_listener_sets(&self) -> u32 {
+        let accepted = self.owners.iter().skip(1).filter(|set| set.is_accepted);
+        u32::try_from(accepted.count()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns an owner as routes see it.
+    pub(crate) fn parent(&self, owner: &ListenerOwner) -> RouteParent {
+        let rules = owner
+            .listeners
+            .iter()
+            .map(|listener| listener.rules.clone());
+        RouteParent {
+            key: owner.meta.key.clone(),
+            is_global: owner.meta.is_global,
+            gateway: self.gateway.meta.name.clone(),
+            mesh: self.gateway.spec.mesh.clone(),
+            listeners: (!owner.is_rejected).then(|| rules.collect()),
+        }
+    }
+}
+
+fn check<T>(
+    specs: &[api::Listener],
+    (owner, gateway): (&ApiObject<T>, &ApiObject<MeshedGateway>),
+    claims: &mut PortClaims,
+    reader: &mut ObjectReader<'_>,
+) -> Vec<CheckedListener> {
+    let listeners = specs.iter().enumerate();
+    let listeners = listeners.map(|spec| CheckedListener::new(spec, owner, gateway, reader));
+    let mut listeners: Vec<_> = listeners.collect();
+    claims.claim(&mut listeners);
+    listeners
+}
+
+/// A stored Gateway is Torii's unless its class is stored too and names another controller.
+fn check_class(
+    gateway: &ApiObject<MeshedGateway>,
+    reader: &mut ObjectReader<'_>,
+) -> Result<(), ApiFailure> {
+    let name = NamespacedName::new("", &gateway.spec.spec.gateway_class_name);
+    reader.depend_on("GatewayClass", &name);
+    match reader.objects.classes.find(&name, gateway.meta.is_global) {
+        Some(class) if class.spec.controller_name != api::CONTROLLER => Err(ApiFailure::new(
+            "Invalid",
+            format!(
+                "spec.gatewayClassName: GatewayClass {name} belongs to another controller: use a class of {}",
+                api::CONTROLLER
+            ),
+        )),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,32 @@
+//! Resolves Gateway API objects: attachment, ReferenceGrants, listener conflicts, the validity of
+//! rules, and every condition that does not depend on Envoy (decision 024).
+//!
+//! Pure: no I/O, clock or randomness.
+
+mod backend;
+mod backend_tls;
+mod dependencies;
+mod gateway;
+mod listener;
+mod model;
+mod objects;
+mod reference;
+mod resolver;
+mod route;
+mod rule;
+
+pub use backend::{MeshBackend, MeshServiceLookup};
+pub use model::{
+    BackendTarget, BackendUse, ClientValidation, ListenerProtocol, ResolvedBackend,
+    ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedListener, ResolvedMatch,
+    ResolvedMirror, ResolvedRedirect, ResolvedRetry, ResolvedRoute, ResolvedRule, ResolvedService,
+    RouteKind, ServicePortUse,
+};
+pub use objects::needs_previous_version;
+pub use resolver::{GatewayChange, GatewayResolver};
+
+/// The status of every Gateway API object that has one, by the key of its resource.
+pub type ObjectStatuses = imbl::OrdMap<
+    torii_resource::ResourceKey,
+    std::sync::Arc<torii_resource::gateway_api::status::ObjectStatus>,
+>;

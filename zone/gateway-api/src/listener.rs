@@ -1,0 +1,388 @@
+//! Validates listeners, and finds those that conflict.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use torii_resource::gateway_api::status::{
+    ACCEPTED, ApiCondition, CONFLICTED, ListenerStatus, PROGRAMMED,
+};
+use torii_resource::gateway_api::{self as api, NamespaceSelection};
+use torii_resource::hostname;
+
+use crate::model::{ClientValidation, ListenerProtocol, ResolvedListener, RouteKind};
+use crate::objects::{ApiObject, MeshedGateway};
+use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs};
+
+/// What decides whether a route attaches to a listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AttachmentRules {
+    pub(crate) name: Arc<str>,
+    pub(crate) port: u32,
+    pub(crate) hostname: Arc<str>,
+    pub(crate) is_passthrough: bool,
+    pub(crate) kinds: Vec<RouteKind>,
+    pub(crate) namespaces: Option<NamespaceSelection>,
+}
+
+/// A listener of a Gateway or ListenerSet, valid or not.
+#[derive(Clone, Debug)]
+pub(crate) struct CheckedListener {
+    pub(crate) rules: AttachmentRules,
+    /// The listener without routes, unless its protocol, port or hostname is invalid.
+    resolved: Option<ResolvedListener>,
+    rejection: Option<ApiFailure>,
+    unresolved: Vec<ApiFailure>,
+    conflict: Option<ApiFailure>,
+    /// Another listener's hostname that overlaps with this one's.
+    overlaps: Option<Arc<str>>,
+}
+
+impl CheckedListener {
+    /// Validates the listener at `index` of `owner`, which is `gateway` or one of its ListenerSets.
+    pub(crate) fn new<T>(
+        (index, spec): (usize, &api::Listener),
+        owner: &ApiObject<T>,
+        gateway: &ApiObject<MeshedGateway>,
+        reader: &mut ObjectReader<'_>,
+    ) -> Self {
+        let field = format!("spec.listeners[{index}]");
+        let protocol = protocol(spec).map_err(|failure| failure.at(&field));
+        let has_hostname = !matches!(protocol, Ok(ListenerProtocol::Tcp | ListenerProtocol::Udp));
+        let written = spec.hostname.as_deref().filter(|_| has_hostname);
+        let hostname = hostname::normalize(written.unwrap_or_default());
+        let mut listener = Self {
+            rules: AttachmentRules {
+                name: spec.name.as_str().into(),
+                port: spec.port,
+                hostname: hostname.as_deref().unwrap_or_default().into(),
+                is_passthrough: protocol == Ok(ListenerProtocol::TlsPassthrough),
+                kinds: Vec::new(),
+                namespaces: (spec.allowed_routes.as_ref()).and_then(|all| all.namespaces.clone()),
+            },
+            resolved: None,
+            rejection: None,
+            unresolved: Vec::new(),
+            conflict: None,
+            overlaps: None,
+        };
+        let protocol = protocol.and_then(|protocol| match (spec.port, hostname) {
+            (1..=65_535, Some(_)) => Ok(protocol),
+            (_, Some(_)) => Err(ApiFailure::new(
+                "PortUnavailable",
+                format!("{field}.port: must be from 1 to 65535"),
+            )),
+            (_, None) => Err(ApiFailure::new(
+                "UnsupportedValue",
+                format!("{field}.hostname: must be a DNS name or *.DOMAIN"),
+            )),
+        });
+        match protocol {
+            Err(failure) => listener.rejection = Some(failure),
+            Ok(protocol) => {
+                let mut resolved = ResolvedListener {
+                    source: owner.field(&field),
+                    name: listener.rules.name.clone(),
+                    port: spec.port,
+                    protocol,
+                    hostname: listener.rules.hostname.clone(),
+                    certificates: Vec::new(),
+                    client_validation: None,
+                    routes: OrdMap::new(),
+                };
+                if terminates_tls(protocol) {
+                    listener.add_certificates(&mut resolved, spec, owner, reader);
+                }
+                if protocol == ListenerProtocol::Https {
+                    resolved.client_validation = listener.client_validation(gateway, reader);
+                }
+                listener.add_kinds(protocol, spec, &field);
+                listener.resolved = Some(resolved);
+            }
+        }
+        listener
+    }
+
+    fn add_kinds(&mut self, protocol: ListenerProtocol, spec: &api::Listener, field: &str) {
+        let supported: &[RouteKind] = match protocol {
+            ListenerProtocol::Http | ListenerProtocol::Https => &[RouteKind::Http, RouteKind::Grpc],
+            ListenerProtocol::TlsPassthrough | ListenerProtocol::TlsTerminate => &[RouteKind::Tls],
+            ListenerProtocol::Tcp => &[RouteKind::Tcp],
+            ListenerProtocol::Udp => &[RouteKind::Udp],
+        };
+        let listed = spec
+            .allowed_routes
+            .as_ref()
+            .map_or(&[][..], |all| &all.kinds);
+        if listed.is_empty() {
+            self.rules.kinds = supported.to_vec();
+        }
+        for (index, wanted) in listed.iter().enumerate() {
+            let is_api = wanted.group.as_deref().unwrap_or(api::GROUP) == api::GROUP;
+            match supported
+                .iter()
+                .find(|kind| is_api && kind.name() == wanted.kind)
+            {
+                Some(kind) if self.rules.kinds.contains(kind) => {}
+                Some(kind) => self.rules.kinds.push(*kind),
+                None => {
+                    let names: Vec<_> = supported.iter().map(|kind| kind.name()).collect();
+                    let message = format!(
+                        "{field}.allowedRoutes.kinds[{index}]: a {} listener supports only {}",
+                        spec.protocol,
+                        names.join(" and ")
+                    );
+                    self.unresolved
+                        .push(ApiFailure::new("InvalidRouteKinds", message));
+                }
+            }
+        }
+    }
+
+    fn add_certificates<T>(
+        &mut self,
+        resolved: &mut ResolvedListener,
+        spec: &api::Listener,
+        owner: &ApiObject<T>,
+        reader: &mut ObjectReader<'_>,
+    ) {
+        let field = format!("{}.tls.certificateRefs", resolved.source.field);
+        let references = spec
+            .tls
+            .as_ref()
+            .map_or(&[][..], |tls| &tls.certificate_refs);
+        if references.is_empty() {
+            let message = "name a Secret of type kubernetes.io/tls";
+            self.unresolved
+                .push(ApiFailure::new("InvalidCertificateRef", message).at(&field));
+        }
+        for (index, reference) in references.iter().enumerate() {
+            let (found, failure) =
+                reader.certificate(&owner.meta, reference, CertificateRole::Server);
+            self.unresolved
+                .extend(failure.map(|failure| failure.at(&format!("{field}[{index}]"))));
+            let certificates = &mut resolved.certificates;
+            // Envoy could never select the second of two such certificates.
+            certificates.extend(found.filter(|new| {
+                !certificates.iter().any(|old| {
+                    let [old, new] = [old, new].map(|found| &found.certificate);
+                    (old.key_type, &old.hosts) == (new.key_type, &new.hosts)
+                })
+            }));
+        }
+    }
+
+    fn client_validation(
+        &mut self,
+        gateway: &ApiObject<MeshedGateway>,
+        reader: &mut ObjectReader<'_>,
+    ) -> Option<ClientValidation> {
+        let frontend = gateway.spec.spec.tls.as_ref()?.frontend.as_ref()?;
+        let mut ports = frontend.per_port.iter().enumerate();
+        let (field, config) = match ports.find(|(_, entry)| entry.port == self.rules.port) {
+            Some((index, entry)) => (format!("perPort[{index}].tls"), &entry.tls),
+            None => ("default".to_owned(), &frontend.default),
+        };
+        let (field, validation) = (
+            format!("spec.tls.frontend.{field}.validation"),
+            config.validation.as_ref()?,
+        );
+        let references = (
+            &validation.ca_certificate_refs[..],
+            &*format!("{field}.caCertificateRefs"),
+        );
+        let (ca, failures) =
+            reader.ca_bundle(&gateway.meta, references, "InvalidCACertificateKind");
+        self.unresolved.extend(failures);
+        if ca.is_none() {
+            let message = "the listener is not served because it has no valid CA certificate";
+            self.rejection = Some(ApiFailure::new("NoValidCACertificate", message).at(&field));
+        }
+        Some(ClientValidation {
+            source: gateway.field(field),
+            ca: ca?,
+            // An unknown mode fails closed.
+            allows_insecure: validation.mode.as_deref() == Some("AllowInsecureFallback"),
+        })
+    }
+
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.rejection.is_none() && self.conflict.is_none()
+    }
+
+    /// Returns the listener, without routes, if it can be served.
+    pub(crate) fn served(&self) -> Option<&ResolvedListener> {
+        self.resolved.as_ref().filter(|listener| {
+            self.is_accepted()
+                && !(terminates_tls(listener.protocol) && listener.certificates.is_empty())
+        })
+    }
+
+    pub(crate) fn has_unresolved_refs(&self) -> bool {
+        !self.unresolved.is_empty()
+    }
+
+    /// Returns the status. It has no Programmed condition if the listener can be served, because
+    /// that depends on the proxies.
+    pub(crate) fn status(&self, attached_routes: usize) -> ListenerStatus {
+        let rejection = self.conflict.as_ref().or(self.rejection.as_ref());
+        let mut conditions = vec![
+            rejection.map_or_else(|| ApiCondition::ok(ACCEPTED), |why| why.condition(ACCEPTED)),
+            resolved_refs(&self.unresolved),
+            match &self.conflict {
+                Some(why) => ApiCondition::new(CONFLICTED, true, why.reason, &why.message),
+                None => ApiCondition::new(CONFLICTED, false, "NoConflicts", ""),
+            },
+        ];
+        if self.served().is_none() {
+            let message =
+                rejection.map_or("the listener has no valid certificate", |why| &why.message);
+            let reason = self.conflict.as_ref().map_or("Invalid", |why| why.reason);
+            conditions.push(ApiCondition::new(PROGRAMMED, false, reason, message));
+        }
+        if let Some(other) = &self.overlaps {
+            let message = format!(
+                "the hostname overlaps with {other} on the same port; a client that reuses a connection for the other listener gets 421 and reconnects"
+            );
+            conditions.push(ApiCondition::new(
+                "OverlappingTLSConfig",
+                true,
+                "OverlappingHostnames",
+                message,
+            ));
+        }
+        ListenerStatus {
+            name: self.rules.name.to_string(),
+            supported_kinds: self
+                .rules
+                .kinds
+                .iter()
+                .map(|kind| kind.name().to_owned())
+                .collect(),
+            attached_routes: u32::try_from(attached_routes).unwrap_or(u32::MAX),
+            conditions,
+        }
+    }
+}
+
+fn protocol(spec: &api::Listener) -> Result<ListenerProtocol, ApiFailure> {
+    let mode = spec.tls.as_ref().and_then(|tls| tls.mode.as_deref());
+    match (spec.protocol.as_str(), mode.unwrap_or("Terminate")) {
+        ("HTTP", _) => Ok(ListenerProtocol::Http),
+        ("TCP", _) => Ok(ListenerProtocol::Tcp),
+        ("UDP", _) => Ok(ListenerProtocol::Udp),
+        ("HTTPS", "Terminate") => Ok(ListenerProtocol::Https),
+        ("TLS", "Terminate") => Ok(ListenerProtocol::TlsTerminate),
+        ("TLS", "Passthrough") => Ok(ListenerProtocol::TlsPassthrough),
+        (protocol @ ("HTTPS" | "TLS"), mode) => Err(ApiFailure::new(
+            "UnsupportedValue",
+            format!("protocol {protocol} does not support the TLS mode {mode:?}"),
+        )),
+        (protocol, _) => Err(ApiFailure::new(
+            "UnsupportedProtocol",
+            format!("unsupported protocol {protocol:?}: use HTTP, HTTPS, TLS, TCP or UDP"),
+        )),
+    }
+}
+
+fn terminates_tls(protocol: ListenerProtocol) -> bool {
+    matches!(
+        protocol,
+        ListenerProtocol::Https | ListenerProtocol::TlsTerminate
+    )
+}
+
+/// A port, and whether it is a UDP port.
+type Socket = (u32, bool);
+
+/// Returns the socket of a listener, and the protocol that all its listeners must have in common.
+fn socket(listener: &ResolvedListener) -> (Socket, &'static str) {
+    let protocol = match listener.protocol {
+        ListenerProtocol::Http => "HTTP",
+        ListenerProtocol::Https
+        | ListenerProtocol::TlsPassthrough
+        | ListenerProtocol::TlsTerminate => "TLS",
+        ListenerProtocol::Tcp => "TCP",
+        ListenerProtocol::Udp => "UDP",
+    };
+    ((listener.port, protocol == "UDP"), protocol)
+}
+
+/// The ports and hostnames that a Gateway and its earlier ListenerSets use.
+#[derive(Debug, Default)]
+pub(crate) struct PortClaims(BTreeMap<Socket, (&'static str, BTreeSet<Arc<str>>)>);
+
+impl PortClaims {
+    /// Marks the listeners of one object that conflict with an earlier object or with each other,
+    /// and claims the rest.
+    pub(crate) fn claim(&mut self, listeners: &mut [CheckedListener]) {
+        let claims: Vec<_> = (listeners.iter())
+            .map(|listener| {
+                (listener.resolved.as_ref()).map(|own| (socket(own), own.hostname.clone()))
+            })
+            .collect();
+        for (index, (listener, claim)) in listeners.iter_mut().zip(&claims).enumerate() {
+            let Some(((socket, protocol), hostname)) = claim else {
+                continue;
+            };
+            let earlier = self.0.get(socket);
+            // A listener that loses to an earlier object takes nothing from its siblings.
+            let siblings = claims.iter().enumerate().filter_map(|(other, claim)| {
+                let ((other_socket, protocol), hostname) = claim.as_ref()?;
+                let is_lost = earlier.is_some_and(|(claimed, _)| claimed != protocol);
+                (other != index && other_socket == socket && !is_lost)
+                    .then_some((protocol, hostname))
+            });
+            let port = socket.0;
+            if earlier.is_some_and(|(claimed, _)| claimed != protocol)
+                || siblings.clone().any(|(other, _)| other != protocol)
+            {
+                let message = format!(
+                    "another listener uses port {port} with another protocol: change the port of one"
+                );
+                listener.conflict = Some(ApiFailure::new("ProtocolConflict", message));
+            } else if earlier.is_some_and(|(_, claimed)| claimed.contains(hostname))
+                || siblings.clone().any(|(_, other)| other == hostname)
+            {
+                let message = format!(
+                    "another listener has port {port} and hostname {hostname}: change the port or hostname of one"
+                );
+                listener.conflict = Some(ApiFailure::new("HostnameConflict", message));
+            }
+        }
+        for (listener, claim) in listeners.iter().zip(claims) {
+            if let Some(((socket, protocol), hostname)) =
+                claim.filter(|_| listener.conflict.is_none())
+            {
+                let (_, hostnames) = self
+                    .0
+                    .entry(socket)
+                    .or_insert_with(|| (protocol, BTreeSet::new()));
+                hostnames.insert(hostname);
+            }
+        }
+    }
+}
+
+/// Marks the HTTPS listeners whose hostname overlaps with that of another on the same port.
+pub(crate) fn mark_overlaps(mut listeners: Vec<&mut CheckedListener>) {
+    listeners.retain(|listener| {
+        listener
+            .served()
+            .is_some_and(|own| own.protocol == ListenerProtocol::Https)
+    });
+    let wildcards: Vec<usize> = (0..listeners.len())
+        .filter(|index| listeners[*index].rules.hostname.starts_with('*'))
+        .collect();
+    for outer in wildcards {
+        for inner in (0..listeners.len()).filter(|inner| *inner != outer) {
+            let [wide, narrow] = [outer, inner].map(|index| &listeners[index].rules);
+            if wide.port == narrow.port && hostname::covers(&wide.hostname, &narrow.hostname) {
+                let (wide, narrow) = (wide.hostname.clone(), narrow.hostname.clone());
+                listeners[outer].overlaps.get_or_insert(narrow);
+                listeners[inner].overlaps.get_or_insert(wide);
+            }
+        }
+    }
+}

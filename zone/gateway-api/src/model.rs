@@ -1,0 +1,345 @@
+//! The resolver's output: a Gateway with everything that it serves.
+//!
+//! All references are resolved and permitted, and all values are ones that Envoy accepts. Maps are
+//! persistent and unchanged entries keep their `Arc`, so a consumer can `diff` two versions.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use imbl::OrdMap;
+
+use torii_ir::tls::{CaBundle, ServerCertificate};
+use torii_ir::{self as ir, HeaderEdits, HttpMatch, PathRewrite, ResourceRef, Source};
+use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, SourceMeta};
+
+/// An accepted Gateway, with the listeners of its ListenerSets.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ResolvedGateway {
+    /// The Gateway.
+    pub meta: SourceMeta,
+    /// The mesh of its proxies.
+    pub mesh: Arc<str>,
+    /// The listeners that can be served: the Gateway's own, then those of its ListenerSets. No two
+    /// conflict.
+    pub listeners: Vec<ResolvedListener>,
+    /// The certificate to present to backends that a BackendTLSPolicy applies to.
+    pub client_certificate: Option<Arc<ResolvedCertificate>>,
+    /// Every Service port that the attached routes use.
+    pub services: OrdMap<ServicePortUse, Arc<ResolvedService>>,
+    /// Every mesh service that the attached routes use, with the number of references.
+    pub mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
+}
+
+/// A listener and its routes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ResolvedListener {
+    /// The listener in its Gateway or ListenerSet, such as `spec.listeners[0]`.
+    pub source: Source,
+    /// Unique within its Gateway or ListenerSet.
+    pub name: Arc<str>,
+    /// From 1 to 65535. A UDP listener can have the same port as a listener of another protocol.
+    pub port: u32,
+    /// On one TCP port, either all listeners are `Http`, or all are `Https` and `Tls*`, or there is
+    /// one `Tcp` listener.
+    pub protocol: ListenerProtocol,
+    /// A lowercase hostname, `*.DOMAIN`, or `*` for any. Unique on the port.
+    pub hostname: Arc<str>,
+    /// Not empty if the listener terminates TLS. No two have the same key type and hosts.
+    pub certificates: Vec<Arc<ResolvedCertificate>>,
+    /// The requirements for client certificates. Only for `Https`.
+    pub client_validation: Option<ClientValidation>,
+    /// The accepted routes. Of several TCPRoutes or UDPRoutes, or TLSRoutes with the same hostname,
+    /// the first by [`SourceMeta::precedence`] gets the traffic.
+    pub routes: OrdMap<ResourceRef, Arc<ResolvedRoute>>,
+}
+
+/// The protocol of a listener, with its TLS mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ListenerProtocol {
+    /// HTTP/1.1 and HTTP/2 in plaintext.
+    Http,
+    /// HTTP/1.1 and HTTP/2 over TLS.
+    Https,
+    /// TLS that is passed through to the backend.
+    TlsPassthrough,
+    /// TLS that is terminated. The backend gets the decrypted bytes.
+    TlsTerminate,
+    /// Opaque bytes.
+    Tcp,
+    /// Datagrams.
+    Udp,
+}
+
+/// A certificate from a Secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedCertificate {
+    /// The TLSSecret.
+    pub source: Source,
+    /// The name of the Secret, which stays the same when its certificate is renewed.
+    pub secret: NamespacedName,
+    /// The current certificate, or the last valid one while the Secret is invalid.
+    pub certificate: ServerCertificate,
+}
+
+/// The validation of client certificates on a listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientValidation {
+    /// The field of the Gateway.
+    pub source: Source,
+    /// The trusted CA certificates.
+    pub ca: Arc<CaBundle>,
+    /// Whether clients without a valid certificate are accepted too.
+    pub allows_insecure: bool,
+}
+
+/// The kind of a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RouteKind {
+    /// HTTPRoute.
+    Http,
+    /// GRPCRoute.
+    Grpc,
+    /// TLSRoute.
+    Tls,
+    /// TCPRoute.
+    Tcp,
+    /// UDPRoute.
+    Udp,
+}
+
+impl RouteKind {
+    /// All kinds.
+    pub const ALL: [Self; 5] = [Self::Http, Self::Grpc, Self::Tls, Self::Tcp, Self::Udp];
+
+    /// Returns the name of the kind, such as `HTTPRoute`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Http => "HTTPRoute",
+            Self::Grpc => "GRPCRoute",
+            Self::Tls => "TLSRoute",
+            Self::Tcp => "TCPRoute",
+            Self::Udp => "UDPRoute",
+        }
+    }
+}
+
+/// A route of any kind. It is the same for all listeners that it attaches to.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ResolvedRoute {
+    /// The route's resource.
+    pub resource: ResourceRef,
+    /// The route's name.
+    pub name: NamespacedName,
+    /// Its creation time in Unix seconds.
+    pub created: i64,
+    /// Its kind.
+    pub kind: RouteKind,
+    /// Lowercase hostnames or `*.DOMAIN`, without duplicates. `["*"]` if the route has none.
+    pub hostnames: Vec<Arc<str>>,
+    /// One for each rule of the spec, in order. A TLSRoute, TCPRoute or UDPRoute has exactly one,
+    /// with only backends.
+    pub rules: Vec<ResolvedRule>,
+}
+
+impl ResolvedRoute {
+    /// Returns the key that breaks ties between routes. The smallest wins.
+    pub fn precedence(&self) -> (i64, &NamespacedName, &ResourceRef) {
+        (self.created, &self.name, &self.resource)
+    }
+
+    /// Returns the hostnames that the route serves on a listener with this hostname. Each comes
+    /// with the route's own hostname, whose specificity decides between routes.
+    pub fn hostnames_on<'a>(
+        &'a self,
+        listener: &'a Arc<str>,
+    ) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>)> {
+        let own = self.hostnames.iter();
+        own.filter_map(move |own| Some((intersection(listener, own)?, own)))
+    }
+}
+
+/// Returns the narrower of two hostnames if the other covers it.
+pub(crate) fn intersection<'a>(a: &'a Arc<str>, b: &'a Arc<str>) -> Option<&'a Arc<str>> {
+    use torii_resource::hostname::covers;
+    (covers(a, b).then_some(b)).or_else(|| covers(b, a).then_some(a))
+}
+
+/// A rule of a route.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ResolvedRule {
+    /// The valid matches. One that cannot be evaluated, such as an invalid regular expression, is
+    /// missing.
+    pub matches: Vec<ResolvedMatch>,
+    /// If true, all other fields are empty, and requests that match fail with 500.
+    pub is_invalid: bool,
+    /// Edits of the request. Values are literal.
+    pub request: HeaderEdits,
+    /// Edits of the response.
+    pub response: HeaderEdits,
+    /// Applies to the forwarded request or to the redirect's location. `Prefix` has no trailing
+    /// slash, so `/` is the empty string, and then all matches are prefix matches.
+    pub path: Option<PathRewrite>,
+    /// Replaces the Host header of the forwarded request.
+    pub host: Option<String>,
+    /// If set, the rule has no backends.
+    pub redirect: Option<ResolvedRedirect>,
+    /// The CORS filter. Its values are valid in headers.
+    pub cors: Option<CorsFilter>,
+    /// Only those with a valid backend and a share above zero.
+    pub mirrors: Vec<ResolvedMirror>,
+    /// In document order, without those of weight 0. Two can have the same target. If there are
+    /// none and there is no redirect, requests fail with 500 and connections are closed.
+    pub backends: Vec<ResolvedBackend>,
+    /// `timeouts.request`. Zero disables it.
+    pub request_timeout: Option<Duration>,
+    /// `timeouts.backendRequest`. Zero disables it.
+    pub backend_timeout: Option<Duration>,
+    /// `retry`.
+    pub retry: Option<ResolvedRetry>,
+}
+
+/// A match of a rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedMatch {
+    /// Index in the rule's `matches`.
+    pub index: usize,
+    /// The conditions. A gRPC method is a condition on the path.
+    pub matcher: HttpMatch,
+    /// For a GRPCRoute, the lengths of the service and of the method. Longer ones win, before the
+    /// number of headers counts. `(0, 0)` for an HTTPRoute.
+    pub grpc_lengths: (usize, usize),
+}
+
+/// A redirect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedRedirect {
+    /// The response status.
+    pub status: ir::RedirectStatus,
+    /// `http` or `https`. `None` keeps that of the request.
+    pub scheme: Option<String>,
+    /// `None` keeps that of the request.
+    pub host: Option<String>,
+    /// `None` selects the port of `scheme` if that is set, and otherwise the listener's.
+    pub port: Option<u32>,
+}
+
+/// A receiver of copies of requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedMirror {
+    /// Index in the rule's `filters`.
+    pub index: usize,
+    /// Never `Invalid`.
+    pub target: BackendTarget,
+    /// From 1 to 1,000,000.
+    pub per_million: u32,
+}
+
+/// A backend and its share of a rule's traffic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedBackend {
+    /// Index in the rule's `backendRefs`.
+    pub index: usize,
+    /// Where the traffic goes.
+    pub target: BackendTarget,
+    /// From 1 to 1,000,000.
+    pub weight: u32,
+    /// Edits of the requests to this backend, after those of the rule.
+    pub request: HeaderEdits,
+    /// Edits of its responses.
+    pub response: HeaderEdits,
+}
+
+/// When a failed request is sent again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedRetry {
+    /// Statuses from 400 to 599 to retry, besides connection errors.
+    pub codes: Vec<u32>,
+    /// Maximum number of retries.
+    pub attempts: u32,
+    /// Minimum time between attempts. Never zero.
+    pub backoff: Option<Duration>,
+}
+
+/// The destination of a backend or mirror.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BackendTarget {
+    /// A key of [`ResolvedGateway::services`].
+    Service(ServicePortUse),
+    /// A key of [`ResolvedGateway::mesh_services`]: a `kuma.io/service` in the Gateway's mesh, which
+    /// can also be that of an ExternalService.
+    Mesh(Arc<str>, BackendUse),
+    /// A reference that is invalid or not permitted, or a Service whose BackendTLSPolicy is invalid.
+    /// Its share of requests fails with 500, of connections is closed, and of datagrams is dropped.
+    Invalid,
+}
+
+/// The protocol that a route speaks to a backend.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BackendUse {
+    /// HTTP/1.1, unless the backend declares HTTP/2.
+    Http,
+    /// HTTP/2.
+    Grpc,
+    /// Opaque bytes that a BackendTLSPolicy applies to.
+    Tcp,
+    /// The TLS connections of clients, which a BackendTLSPolicy does not apply to.
+    TlsPassthrough,
+    /// Datagrams.
+    Udp,
+}
+
+/// A port of a Service, as routes of one protocol use it. Displayed as `NAMESPACE/NAME:PORT`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ServicePortUse {
+    /// The Service.
+    pub service: NamespacedName,
+    /// The port of the Service.
+    pub port: u32,
+    /// The protocol of the routes.
+    pub usage: BackendUse,
+}
+
+impl ServicePortUse {
+    /// Returns the `kuma.io/service` of the port, which policies select and which its sidecars have
+    /// as their identity.
+    pub fn mesh_name(&self) -> String {
+        let NamespacedName { namespace, name } = &self.service;
+        format!("{name}_{namespace}_svc_{}", self.port)
+    }
+}
+
+impl fmt::Display for ServicePortUse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.service, self.port)
+    }
+}
+
+/// A port of a Service with its endpoints.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedService {
+    /// The port in the BackendService.
+    pub source: Source,
+    /// Whether `appProtocol` declares HTTP/2.
+    pub is_http2: bool,
+    /// Set if a BackendTLSPolicy applies.
+    pub tls: Option<Arc<ResolvedBackendTls>>,
+    /// The ready endpoints, or the terminating ones that still serve if none is ready. Sorted.
+    pub endpoints: Vec<BackendEndpoint>,
+}
+
+/// A valid BackendTLSPolicy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedBackendTls {
+    /// The policy's `spec.validation`.
+    pub source: Source,
+    /// The SNI.
+    pub hostname: String,
+    /// `None` selects the trust store of the proxy's host.
+    pub ca: Option<Arc<CaBundle>>,
+    /// The certificate must have one of these DNS names or one of `uris`. If the policy lists
+    /// neither, this is `hostname`.
+    pub dns_names: Vec<String>,
+    /// The accepted URIs.
+    pub uris: Vec<String>,
+}

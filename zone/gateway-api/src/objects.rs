@@ -1,0 +1,344 @@
+//! The decoded objects, indexed by the names that references use.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::tls::{CaBundle, ServerCertificate};
+use torii_ir::{ResourceRef, Source};
+use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
+use torii_resource::meta::label;
+use torii_resource::{JsonKind, Resource, ResourceKey};
+
+use crate::dependencies::{ResolverInput, remove_member};
+use crate::model::RouteKind;
+use crate::route::RouteSpec;
+
+/// A decoded object.
+#[derive(Debug)]
+pub(crate) struct ApiObject<T> {
+    pub(crate) meta: SourceMeta,
+    pub(crate) resource: ResourceRef,
+    pub(crate) spec: T,
+}
+
+impl<T> ApiObject<T> {
+    pub(crate) fn field(&self, field: impl Into<String>) -> Source {
+        self.resource.field(field.into())
+    }
+}
+
+/// The objects of one kind. A local and a global object can have the same name.
+#[derive(Debug)]
+pub(crate) struct ObjectTable<T> {
+    by_key: BTreeMap<ResourceKey, Arc<ApiObject<T>>>,
+    by_name: BTreeMap<NamespacedName, BTreeSet<ResourceKey>>,
+}
+
+impl<T> Default for ObjectTable<T> {
+    fn default() -> Self {
+        Self {
+            by_key: BTreeMap::new(),
+            by_name: BTreeMap::new(),
+        }
+    }
+}
+
+/// The previous and the current version of an object.
+type Versions<T> = [Option<Arc<ApiObject<T>>>; 2];
+
+impl<T> ObjectTable<T> {
+    fn put(&mut self, key: &ResourceKey, new: Option<ApiObject<T>>) -> Versions<T> {
+        let (before, new) = (self.by_key.remove(key), new.map(Arc::new));
+        if let Some(before) = &before {
+            remove_member(&mut self.by_name, &before.meta.name, key);
+        }
+        if let Some(new) = &new {
+            (self.by_name.entry(new.meta.name.clone()).or_default()).insert(key.clone());
+            self.by_key.insert(key.clone(), new.clone());
+        }
+        [before, new]
+    }
+
+    pub(crate) fn get(&self, key: &ResourceKey) -> Option<&Arc<ApiObject<T>>> {
+        self.by_key.get(key)
+    }
+
+    /// Returns the objects with this name.
+    pub(crate) fn named<'a>(
+        &'a self,
+        name: &NamespacedName,
+    ) -> impl Iterator<Item = &'a Arc<ApiObject<T>>> + use<'a, T> {
+        let keys = self.by_name.get(name).into_iter().flatten();
+        keys.filter_map(|key| self.by_key.get(key))
+    }
+
+    /// Returns the object that a reference finds. The zone's own object wins, and only a global
+    /// object can refer to another global one.
+    pub(crate) fn find(
+        &self,
+        name: &NamespacedName,
+        from_global: bool,
+    ) -> Option<&Arc<ApiObject<T>>> {
+        let visible = self
+            .named(name)
+            .filter(|found| from_global || !found.meta.is_global);
+        visible.min_by_key(|found| found.meta.is_global)
+    }
+
+    pub(crate) fn in_namespace<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<ApiObject<T>>> {
+        let names = self.by_name.range(NamespacedName::new(namespace, "")..);
+        let names = names.take_while(move |(name, _)| *name.namespace == *namespace);
+        (names.flat_map(|(_, keys)| keys)).filter_map(|key| self.by_key.get(key))
+    }
+}
+
+/// The certificate of a Secret, and that of its last known good version.
+#[derive(Debug)]
+pub(crate) struct ParsedCertificate {
+    pub(crate) current: Result<ServerCertificate, String>,
+    pub(crate) previous: Option<ServerCertificate>,
+}
+
+/// A Secret, as a server and as a client certificate.
+#[derive(Debug)]
+pub(crate) struct ParsedSecret {
+    pub(crate) server: ParsedCertificate,
+    pub(crate) client: ParsedCertificate,
+}
+
+/// A Gateway and the mesh of its proxies.
+#[derive(Debug)]
+pub(crate) struct MeshedGateway {
+    pub(crate) spec: api::Gateway,
+    pub(crate) mesh: Arc<str>,
+}
+
+/// All objects that the resolver reads.
+#[derive(Debug, Default)]
+pub(crate) struct ApiObjects {
+    pub(crate) classes: ObjectTable<api::GatewayClass>,
+    pub(crate) gateways: ObjectTable<MeshedGateway>,
+    pub(crate) listener_sets: ObjectTable<api::ListenerSet>,
+    pub(crate) sets_by_gateway: BTreeMap<NamespacedName, BTreeSet<ResourceKey>>,
+    pub(crate) routes: ObjectTable<RouteSpec>,
+    pub(crate) grants: ObjectTable<api::ReferenceGrant>,
+    pub(crate) policies: ObjectTable<api::BackendTLSPolicy>,
+    pub(crate) namespaces: ObjectTable<api::KubernetesNamespace>,
+    pub(crate) services: ObjectTable<api::BackendService>,
+    pub(crate) secrets: ObjectTable<ParsedSecret>,
+    pub(crate) ca_bundles: ObjectTable<Result<Arc<CaBundle>, String>>,
+    /// Whether Services, Secrets and ConfigMaps that are not stored are assumed to exist.
+    pub(crate) has_placeholders: bool,
+}
+
+/// What a changed object affects.
+#[derive(Debug, Default)]
+pub(crate) struct ObjectChange {
+    pub(crate) inputs: Vec<ResolverInput>,
+    pub(crate) gateways: Vec<NamespacedName>,
+    /// Services whose endpoints may have changed.
+    pub(crate) services: Vec<NamespacedName>,
+    /// Why the object cannot be decoded. It is then treated as removed.
+    pub(crate) error: Option<String>,
+}
+
+impl ObjectChange {
+    fn decode<K: JsonKind, T>(
+        &mut self,
+        resource: Option<&Resource>,
+        convert: impl FnOnce(K::Spec) -> T,
+    ) -> Option<ApiObject<T>> {
+        let resource = resource?;
+        let spec = K::decode(&resource.spec);
+        let spec = spec
+            .map_err(|error| self.error = Some(error.to_string()))
+            .ok()?;
+        Some(ApiObject {
+            meta: SourceMeta::of(resource),
+            resource: ResourceRef {
+                kind: K::DESCRIPTOR.name,
+                mesh: resource.key.mesh.as_str().into(),
+                name: resource.key.name.as_str().into(),
+            },
+            spec: convert(spec),
+        })
+    }
+
+    /// Stores an object that others refer to by name.
+    fn put<K: JsonKind, T>(
+        &mut self,
+        table: &mut ObjectTable<T>,
+        (key, resource): (&ResourceKey, Option<&Resource>),
+        convert: impl FnOnce(K::Spec) -> T,
+    ) {
+        let new = self.decode::<K, T>(resource, convert);
+        for version in table.put(key, new).into_iter().flatten() {
+            let name = version.meta.name.clone();
+            self.inputs
+                .push(ResolverInput::Object(K::DESCRIPTOR.name, name));
+        }
+    }
+}
+
+impl ApiObjects {
+    /// Adds, replaces or removes an object.
+    pub(crate) fn put(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+        last_known_good: Option<&[u8]>,
+    ) -> ObjectChange {
+        let mut change = ObjectChange::default();
+        let object = (key, resource);
+        match key.kind.as_str() {
+            "GatewayClass" => {
+                change.put::<api::GatewayClass, _>(&mut self.classes, object, |spec| spec)
+            }
+            "KubernetesNamespace" => {
+                change
+                    .put::<api::KubernetesNamespace, _>(&mut self.namespaces, object, |spec| spec);
+            }
+            "BackendTLSPolicy" => {
+                change.put::<api::BackendTLSPolicy, _>(&mut self.policies, object, |spec| spec);
+            }
+            "TLSSecret" => change.put::<api::TLSSecret, _>(&mut self.secrets, object, |spec| {
+                let previous = last_known_good.and_then(|spec| api::TLSSecret::decode(spec).ok());
+                let parse = |parse: fn(&api::TLSSecret) -> Result<_, _>| ParsedCertificate {
+                    current: parse(&spec),
+                    previous: previous.as_ref().and_then(|spec| parse(spec).ok()),
+                };
+                ParsedSecret {
+                    server: parse(server_certificate),
+                    client: parse(client_certificate),
+                }
+            }),
+            "CABundle" => change.put::<api::CABundle, _>(&mut self.ca_bundles, object, |spec| {
+                // There is no fallback, because the update may have been meant to withdraw trust.
+                CaBundle::parse(spec.certificates.as_bytes()).map(Arc::new)
+            }),
+            "Gateway" => {
+                let mesh = resource.and_then(|gateway| gateway.label(label::MESH));
+                let new = change.decode::<api::Gateway, _>(resource, |spec| MeshedGateway {
+                    spec,
+                    mesh: mesh.unwrap_or("default").into(),
+                });
+                let versions = self.gateways.put(key, new).into_iter().flatten();
+                change.gateways = versions.map(|gateway| gateway.meta.name.clone()).collect();
+            }
+            "ListenerSet" => self.put_listener_set(object, &mut change),
+            "ReferenceGrant" => {
+                let new = change.decode::<api::ReferenceGrant, _>(resource, |spec| spec);
+                for grant in self.grants.put(key, new).into_iter().flatten() {
+                    let namespace = grant.meta.name.namespace.clone();
+                    change.inputs.push(ResolverInput::Grants(namespace));
+                }
+            }
+            "BackendService" => self.put_service(object, &mut change),
+            kind => {
+                let new = match RouteKind::ALL
+                    .into_iter()
+                    .find(|route| route.name() == kind)
+                {
+                    Some(RouteKind::Http) => {
+                        change.decode::<api::HTTPRoute, _>(resource, RouteSpec::from)
+                    }
+                    Some(RouteKind::Grpc) => {
+                        change.decode::<api::GRPCRoute, _>(resource, RouteSpec::from)
+                    }
+                    Some(RouteKind::Tls) => {
+                        change.decode::<api::TLSRoute, _>(resource, RouteSpec::from)
+                    }
+                    Some(RouteKind::Tcp) => {
+                        change.decode::<api::TCPRoute, _>(resource, RouteSpec::from)
+                    }
+                    Some(RouteKind::Udp) => {
+                        change.decode::<api::UDPRoute, _>(resource, RouteSpec::from)
+                    }
+                    None => None,
+                };
+                self.routes.put(key, new);
+            }
+        }
+        change
+    }
+
+    fn put_listener_set(
+        &mut self,
+        (key, resource): (&ResourceKey, Option<&Resource>),
+        change: &mut ObjectChange,
+    ) {
+        let new = change.decode::<api::ListenerSet, _>(resource, |spec| spec);
+        for (set, is_current) in self
+            .listener_sets
+            .put(key, new)
+            .into_iter()
+            .zip([false, true])
+        {
+            let parent = set
+                .as_ref()
+                .and_then(|set| set.spec.parent_ref.target(&set.meta.name.namespace));
+            let Some(("Gateway", gateway)) = parent else {
+                continue;
+            };
+            match is_current {
+                true => drop(
+                    (self.sets_by_gateway.entry(gateway.clone()).or_default()).insert(key.clone()),
+                ),
+                false => remove_member(&mut self.sets_by_gateway, &gateway, key),
+            }
+            change.inputs.push(ResolverInput::ListenerSets(gateway));
+        }
+    }
+
+    fn put_service(
+        &mut self,
+        (key, resource): (&ResourceKey, Option<&Resource>),
+        change: &mut ObjectChange,
+    ) {
+        let new = change.decode::<api::BackendService, _>(resource, |spec| spec);
+        let versions = self.services.put(key, new);
+        let [before, after] = versions.each_ref().map(|version| {
+            let service = version.as_ref()?;
+            let ports = service.spec.ports.iter();
+            let ports = ports.map(|port| (&port.name, port.port, &port.protocol));
+            Some((
+                &service.meta.name,
+                service.spec.is_external_name,
+                Vec::from_iter(ports),
+            ))
+        });
+        for service in versions.iter().flatten() {
+            let name = &service.meta.name;
+            change.services.push(name.clone());
+            if before != after {
+                change
+                    .inputs
+                    .push(ResolverInput::Object("BackendService", name.clone()));
+            }
+        }
+    }
+}
+
+fn server_certificate(secret: &api::TLSSecret) -> Result<ServerCertificate, String> {
+    ServerCertificate::parse_pair(secret.certificate.as_bytes(), secret.key.as_bytes())
+}
+
+fn client_certificate(secret: &api::TLSSecret) -> Result<ServerCertificate, String> {
+    let parsed =
+        ServerCertificate::parse_client(secret.certificate.as_bytes(), secret.key.as_bytes());
+    parsed.map_err(|(_, reason)| reason)
+}
+
+/// Returns whether the `previous` version of a TLSSecret is still served because `current` is
+/// invalid (decision 013).
+pub fn needs_previous_version(previous: &Resource, current: &Resource) -> bool {
+    let validity = |secret: &Resource| {
+        let spec = api::TLSSecret::decode(&secret.spec).unwrap_or_default();
+        [server_certificate, client_certificate].map(|parse| parse(&spec).is_ok())
+    };
+    let mut uses = validity(previous).into_iter().zip(validity(current));
+    uses.any(|(was_valid, is_valid)| was_valid && !is_valid)
+}

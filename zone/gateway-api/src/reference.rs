@@ -1,0 +1,266 @@
+//! Follows references between objects, with their ReferenceGrants, and records each lookup.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::ResourceRef;
+use torii_ir::tls::{CaBundle, ServerCertificate};
+use torii_resource::gateway_api::status::{ApiCondition, RESOLVED_REFS};
+use torii_resource::gateway_api::{self as api, NamespacedName, ObjectRef, SourceMeta};
+
+use crate::dependencies::ResolverInput;
+use crate::model::ResolvedCertificate;
+use crate::objects::ApiObjects;
+
+const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
+
+/// Why a part of an object is not served, as a condition reports it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ApiFailure {
+    pub(crate) reason: &'static str,
+    pub(crate) message: String,
+}
+
+impl ApiFailure {
+    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Self {
+        Self {
+            reason,
+            message: message.into(),
+        }
+    }
+
+    /// Adds the path of the field to the message.
+    pub(crate) fn at(self, field: &str) -> Self {
+        Self::new(self.reason, format!("{field}: {}", self.message))
+    }
+
+    /// Returns a condition of this type that does not hold.
+    pub(crate) fn condition(&self, r#type: &str) -> ApiCondition {
+        ApiCondition::new(r#type, false, self.reason, &self.message)
+    }
+}
+
+/// Returns the ResolvedRefs condition, which has the reason of the first failure.
+pub(crate) fn resolved_refs(failures: &[ApiFailure]) -> ApiCondition {
+    let Some(first) = failures.first() else {
+        return ApiCondition::ok(RESOLVED_REFS);
+    };
+    let messages: Vec<_> = failures.iter().map(|failure| &*failure.message).collect();
+    ApiCondition::new(RESOLVED_REFS, false, first.reason, messages.join("; "))
+}
+
+/// The use of a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CertificateRole {
+    Server,
+    Client,
+}
+
+/// Reads objects for one result, and collects the inputs that it depends on.
+#[derive(Debug)]
+pub(crate) struct ObjectReader<'a> {
+    pub(crate) objects: &'a ApiObjects,
+    pub(crate) inputs: BTreeSet<ResolverInput>,
+}
+
+impl<'a> ObjectReader<'a> {
+    pub(crate) fn new(objects: &'a ApiObjects) -> Self {
+        Self {
+            objects,
+            inputs: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn depend_on(&mut self, kind: &'static str, name: &NamespacedName) {
+        self.inputs
+            .insert(ResolverInput::Object(kind, name.clone()));
+    }
+
+    /// Checks that `from` may refer to an object. The error does not depend on whether that exists.
+    pub(crate) fn permit(
+        &mut self,
+        from: &SourceMeta,
+        (group, kind): (&str, &str),
+        to: &NamespacedName,
+    ) -> Result<(), ApiFailure> {
+        if from.name.namespace == to.namespace {
+            return Ok(());
+        }
+        self.inputs
+            .insert(ResolverInput::Grants(to.namespace.clone()));
+        let (from_kind, from_namespace) = (from.key.kind.as_str(), &*from.name.namespace);
+        let is_granted = self
+            .objects
+            .grants
+            .in_namespace(&to.namespace)
+            .any(|grant| {
+                (from.is_global || !grant.meta.is_global)
+                    && grant.spec.from.iter().any(|source| {
+                        (&*source.group, &*source.kind, &*source.namespace)
+                            == (api::GROUP, from_kind, from_namespace)
+                    })
+                    && grant.spec.to.iter().any(|target| {
+                        (&*target.group, &*target.kind) == (group, kind)
+                            && target.name.as_ref().is_none_or(|name| **name == *to.name)
+                    })
+            });
+        is_granted.then_some(()).ok_or_else(|| {
+            let message = format!(
+                "no ReferenceGrant allows {from_kind}s in namespace {from_namespace} to refer to {kind} {to}: create one in namespace {}",
+                to.namespace
+            );
+            ApiFailure::new("RefNotPermitted", message)
+        })
+    }
+
+    /// Returns whether `selection` of an object in `own_namespace` includes the namespace of
+    /// `candidate`. Labels are those of the place where the candidate was written.
+    pub(crate) fn selects(
+        &mut self,
+        (selection, default): (Option<&api::NamespaceSelection>, &str),
+        own_namespace: &str,
+        candidate: &SourceMeta,
+    ) -> bool {
+        let namespace = &*candidate.name.namespace;
+        match selection
+            .and_then(|selection| selection.from.as_deref())
+            .unwrap_or(default)
+        {
+            "All" => true,
+            "Same" => namespace == own_namespace,
+            "Selector" => {
+                let name = NamespacedName::new("", namespace);
+                self.depend_on("KubernetesNamespace", &name);
+                let mut stored = self.objects.namespaces.named(&name);
+                let stored = stored.find(|found| found.meta.is_global == candidate.is_global);
+                let mut labels =
+                    stored.map_or_else(BTreeMap::new, |found| found.spec.labels.clone());
+                labels.insert(NAMESPACE_NAME_LABEL.to_owned(), namespace.to_owned());
+                let selector = selection.and_then(|selection| selection.selector.as_ref());
+                selector.is_some_and(|selector| selector.matches(&labels))
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the certificate that a reference names, and why the reference is invalid. Both are
+    /// set if the Secret became invalid and its last valid certificate is served.
+    pub(crate) fn certificate(
+        &mut self,
+        from: &SourceMeta,
+        reference: &ObjectRef,
+        role: CertificateRole,
+    ) -> (Option<Arc<ResolvedCertificate>>, Option<ApiFailure>) {
+        let invalid = |message: String| match role {
+            CertificateRole::Server => ApiFailure::new("InvalidCertificateRef", message),
+            CertificateRole::Client => ApiFailure::new("InvalidClientCertificateRef", message),
+        };
+        let name = target(from, reference);
+        let kind = reference.kind.as_deref().unwrap_or("Secret");
+        if let Err(denied) = self.permit(from, (&reference.group, kind), &name) {
+            return (None, Some(denied));
+        }
+        if !reference.group.is_empty() || kind != "Secret" {
+            let message = "must refer to a Secret of the core group".to_owned();
+            return (None, Some(invalid(message)));
+        }
+        self.depend_on("TLSSecret", &name);
+        let resolved = |resource: &ResourceRef, certificate| {
+            Some(Arc::new(ResolvedCertificate {
+                source: resource.field("spec"),
+                secret: name.clone(),
+                certificate,
+            }))
+        };
+        let Some(secret) = self.objects.secrets.find(&name, from.is_global) else {
+            if self.objects.has_placeholders {
+                let certificate = ServerCertificate::placeholder(&format!("of Secret {name}"));
+                return (
+                    resolved(&placeholder("TLSSecret", &name), certificate),
+                    None,
+                );
+            }
+            let message = format!("Secret {name} of type kubernetes.io/tls not found: create it");
+            return (None, Some(invalid(message)));
+        };
+        let parsed = match role {
+            CertificateRole::Server => &secret.spec.server,
+            CertificateRole::Client => &secret.spec.client,
+        };
+        match (&parsed.current, &parsed.previous) {
+            (Ok(current), _) => (resolved(&secret.resource, current.clone()), None),
+            (Err(cause), None) => (
+                None,
+                Some(invalid(format!("invalid Secret {name}: {cause}"))),
+            ),
+            (Err(cause), Some(previous)) => {
+                let message = format!(
+                    "invalid Secret {name}: {cause}; its last valid certificate is still served"
+                );
+                (
+                    resolved(&secret.resource, previous.clone()),
+                    Some(invalid(message)),
+                )
+            }
+        }
+    }
+
+    /// Returns the certificates of all valid references, if there are any, and why the others are
+    /// invalid. `kind_reason` is the reason for a reference to another kind than ConfigMap.
+    pub(crate) fn ca_bundle(
+        &mut self,
+        from: &SourceMeta,
+        (references, field): (&[ObjectRef], &str),
+        kind_reason: &'static str,
+    ) -> (Option<Arc<CaBundle>>, Vec<ApiFailure>) {
+        let (mut bundles, mut failures) = (Vec::new(), Vec::new());
+        for (index, reference) in references.iter().enumerate() {
+            match self.config_map(from, reference, kind_reason) {
+                Ok(bundle) => bundles.push(bundle),
+                Err(failure) => failures.push(failure.at(&format!("{field}[{index}]"))),
+            }
+        }
+        let joined = bundles
+            .into_iter()
+            .reduce(|all, next| Arc::new(all.join(&next)));
+        (joined, failures)
+    }
+
+    fn config_map(
+        &mut self,
+        from: &SourceMeta,
+        reference: &ObjectRef,
+        kind_reason: &'static str,
+    ) -> Result<Arc<CaBundle>, ApiFailure> {
+        if !reference.group.is_empty() || reference.kind.as_deref() != Some("ConfigMap") {
+            let message = "must refer to a ConfigMap of the core group";
+            return Err(ApiFailure::new(kind_reason, message));
+        }
+        let name = target(from, reference);
+        self.permit(from, ("", "ConfigMap"), &name)?;
+        self.depend_on("CABundle", &name);
+        let invalid = |message| ApiFailure::new("InvalidCACertificateRef", message);
+        match self.objects.ca_bundles.find(&name, from.is_global) {
+            Some(found) => (found.spec.clone())
+                .map_err(|cause| invalid(format!("invalid ca.crt in ConfigMap {name}: {cause}"))),
+            None if self.objects.has_placeholders => Ok(Arc::new(CaBundle::placeholder())),
+            None => Err(invalid(format!(
+                "ConfigMap {name} not found: create it with the key ca.crt"
+            ))),
+        }
+    }
+}
+
+fn target(from: &SourceMeta, reference: &ObjectRef) -> NamespacedName {
+    let namespace = reference.namespace.as_deref();
+    NamespacedName::new(namespace.unwrap_or(&from.name.namespace), &reference.name)
+}
+
+/// Refers to the resource that an object would have.
+pub(crate) fn placeholder(kind: &'static str, name: &NamespacedName) -> ResourceRef {
+    ResourceRef {
+        kind,
+        mesh: Arc::default(),
+        name: name.resource_name().into(),
+    }
+}

@@ -1,0 +1,379 @@
+//! Keeps the resolved Gateways and all statuses up to date as objects change.
+//!
+//! A flush resolves policies, then listeners, then routes, then Services. Each step marks what the
+//! later ones must recompute, so its cost is proportional to the change and to the number of
+//! listeners of the affected Gateways.
+
+mod routes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use torii_ir::ResourceRef;
+use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ObjectStatus, ParentStatus};
+use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
+use torii_resource::{Resource, ResourceKey};
+
+use crate::ObjectStatuses;
+use crate::backend::{MeshLookups, MeshServiceLookup, resolve_service};
+use crate::backend_tls::{CheckedTlsPolicy, TlsPolicyTable};
+use crate::dependencies::{InputIndex, ResolverInput};
+use crate::gateway::GatewayListeners;
+use crate::model::{
+    BackendUse, ResolvedGateway, ResolvedListener, ResolvedRoute, ResolvedService, ServicePortUse,
+};
+use crate::objects::ApiObjects;
+use crate::reference::ObjectReader;
+use crate::route::{ListenerKey, RouteParents};
+
+use routes::AttachedRoute;
+
+/// A Gateway that was added, changed or removed.
+#[derive(Clone, Debug)]
+pub struct GatewayChange {
+    /// What its proxies served until now.
+    pub before: Option<Arc<ResolvedGateway>>,
+    /// What they must serve.
+    pub after: Option<Arc<ResolvedGateway>>,
+}
+
+/// The routes of one listener.
+#[derive(Debug, Default)]
+struct ListenerRoutes {
+    served: OrdMap<ResourceRef, Arc<ResolvedRoute>>,
+    /// Omits the routes that only answer 500.
+    accepted: usize,
+}
+
+/// The backends of one Gateway's routes.
+#[derive(Debug, Default)]
+struct GatewayBackends {
+    services: OrdMap<ServicePortUse, Arc<ResolvedService>>,
+    mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
+}
+
+/// Resolves the Gateway API objects of a zone. The result depends only on the current objects, not
+/// on the order of changes.
+#[derive(Debug, Default)]
+pub struct GatewayResolver {
+    objects: ApiObjects,
+    keys: BTreeSet<ResourceKey>,
+    policy_inputs: InputIndex<ResourceKey>,
+    gateway_inputs: InputIndex<NamespacedName>,
+    route_inputs: InputIndex<ResourceKey>,
+    policies: TlsPolicyTable,
+    gateways: BTreeMap<NamespacedName, GatewayListeners>,
+    parents: RouteParents,
+    routes: BTreeMap<ResourceKey, AttachedRoute>,
+    /// HTTPRoutes and GRPCRoutes by whether they are the latter, and by each hostname that they list.
+    by_hostname: BTreeMap<(bool, Arc<str>), BTreeSet<ResourceKey>>,
+    listener_routes: BTreeMap<ListenerKey, ListenerRoutes>,
+    backends: BTreeMap<NamespacedName, GatewayBackends>,
+    /// The number of routes of each Gateway that use a port, by Service.
+    service_users: BTreeMap<NamespacedName, BTreeMap<(ServicePortUse, NamespacedName), usize>>,
+    mesh_lookups: MeshLookups,
+    dirty_services: BTreeSet<NamespacedName>,
+    dirty_outputs: BTreeSet<NamespacedName>,
+    resolved: BTreeMap<NamespacedName, Arc<ResolvedGateway>>,
+    statuses: ObjectStatuses,
+}
+
+impl GatewayResolver {
+    /// Assumes that missing Services, Secrets and ConfigMaps exist, for offline translation. Call
+    /// it before adding objects.
+    pub fn use_placeholders(&mut self) {
+        self.objects.has_placeholders = true;
+    }
+
+    /// Adds, replaces or removes a resource whose kind is one of Gateway API's
+    /// ([`api::is_kind`]). `last_known_good` is the spec to serve if that of a TLSSecret is invalid.
+    /// The change takes effect at the next [`Self::flush`].
+    ///
+    /// # Errors
+    /// Returns why the spec cannot be decoded. The resource is then treated as removed.
+    pub fn put(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+        last_known_good: Option<&[u8]>,
+    ) -> Result<(), String> {
+        match resource {
+            Some(_) => self.keys.insert(key.clone()),
+            None => self.keys.remove(key),
+        };
+        let change = self.objects.put(key, resource, last_known_good);
+        for input in &change.inputs {
+            self.policy_inputs.invalidate(input);
+            self.gateway_inputs.invalidate(input);
+            self.route_inputs.invalidate(input);
+        }
+        self.gateway_inputs.dirty.extend(change.gateways);
+        self.dirty_services.extend(change.services);
+        match key.kind.as_str() {
+            "GatewayClass" => self.update_class(key),
+            "BackendTLSPolicy" => drop(self.policy_inputs.dirty.insert(key.clone())),
+            kind if kind.ends_with("Route") => drop(self.route_inputs.dirty.insert(key.clone())),
+            _ => {}
+        }
+        change.error.map_or(Ok(()), Err)
+    }
+
+    /// Recomputes what the changes since the last call affect, including changes to the results of
+    /// `mesh`. Returns the Gateways whose configuration changed.
+    pub fn flush(&mut self, mesh: MeshServiceLookup<'_>) -> Vec<GatewayChange> {
+        self.update_mesh_lookups(mesh);
+        let mut policies = std::mem::take(&mut self.policy_inputs.dirty);
+        for key in &policies {
+            self.update_policy(key);
+        }
+        self.update_listeners();
+        self.update_routes(mesh);
+        for service in std::mem::take(&mut self.dirty_services) {
+            self.update_service(&service);
+            policies.extend(
+                self.policies
+                    .of_service(&service)
+                    .map(|policy| policy.meta.key.clone()),
+            );
+        }
+        for key in &policies {
+            self.update_policy_status(key);
+        }
+        let dirty = std::mem::take(&mut self.dirty_outputs);
+        dirty
+            .iter()
+            .filter_map(|name| self.update_output(name))
+            .collect()
+    }
+
+    /// Returns a Gateway that proxies may serve.
+    pub fn gateway(&self, name: &NamespacedName) -> Option<&Arc<ResolvedGateway>> {
+        self.resolved.get(name)
+    }
+
+    /// Returns the status of every object that has one. A route whose parents are all unknown has a
+    /// status without parents, and a ListenerSet whose Gateway is unknown has none.
+    pub fn statuses(&self) -> &ObjectStatuses {
+        &self.statuses
+    }
+
+    /// Returns the keys of all resources.
+    pub fn keys(&self) -> impl Iterator<Item = &ResourceKey> {
+        self.keys.iter()
+    }
+
+    fn update_class(&mut self, key: &ResourceKey) {
+        let class = self.objects.classes.get(key);
+        let class = class.filter(|class| class.spec.controller_name == api::CONTROLLER);
+        let status = class.map(|class| ObjectStatus {
+            observed_generation: class.meta.generation,
+            conditions: vec![match class.spec.parameters_ref {
+                None => ApiCondition::ok(ACCEPTED),
+                Some(_) => ApiCondition::new(
+                    ACCEPTED,
+                    false,
+                    "InvalidParameters",
+                    "spec.parametersRef: is not supported: set spec.infrastructure.parametersRef on each Gateway",
+                ),
+            }],
+            ..ObjectStatus::default()
+        });
+        set_status(&mut self.statuses, key, status);
+    }
+
+    fn update_mesh_lookups(&mut self, lookup: MeshServiceLookup<'_>) {
+        self.mesh_lookups.retain(|(mesh, backend), result| {
+            let input = ResolverInput::Mesh(mesh.clone(), backend.clone());
+            let is_current = lookup(mesh, backend) == *result;
+            if !is_current {
+                self.route_inputs.invalidate(&input);
+            }
+            is_current && self.route_inputs.is_read(&input)
+        });
+    }
+
+    fn update_policy(&mut self, key: &ResourceKey) {
+        let mut reader = ObjectReader::new(&self.objects);
+        let policy = self.objects.policies.get(key);
+        let policy = policy.map(|policy| CheckedTlsPolicy::new(policy, &mut reader));
+        self.policy_inputs.set(key, reader.inputs);
+        for service in self.policies.put(key, policy) {
+            self.route_inputs
+                .invalidate(&ResolverInput::BackendTls(service.clone()));
+            self.dirty_services.insert(service);
+        }
+    }
+
+    /// Resolves the listeners of the changed Gateways, and marks the routes of changed parents.
+    fn update_listeners(&mut self) {
+        // A ListenerSet can move between two Gateways, so all old entries go before any new one comes.
+        let (mut old_parents, mut new_parents) = (BTreeMap::new(), BTreeMap::new());
+        for name in std::mem::take(&mut self.gateway_inputs.dirty) {
+            let mut reader = ObjectReader::new(&self.objects);
+            let new = GatewayListeners::resolve(&name, &mut reader);
+            self.gateway_inputs.set(&name, reader.inputs);
+            let old = self.gateways.remove(&name);
+            for (version, parents) in [(&old, &mut old_parents), (&new, &mut new_parents)] {
+                for (gateway, owner) in version
+                    .iter()
+                    .flat_map(|all| all.owners.iter().map(move |owner| (all, owner)))
+                {
+                    let id = (owner.kind, owner.meta.name.clone());
+                    parents.insert((id, owner.meta.key.clone()), gateway.parent(owner));
+                }
+            }
+            self.gateways.extend(new.map(|new| (name.clone(), new)));
+            self.dirty_outputs.insert(name);
+        }
+        old_parents.retain(|id, old| {
+            let is_same = new_parents.get(id) == Some(old);
+            !(is_same && new_parents.remove(id).is_some())
+        });
+        for (id, key) in old_parents.into_keys() {
+            if self
+                .parents
+                .get_mut(&id)
+                .is_some_and(|all| all.remove(&key).is_some() && all.is_empty())
+            {
+                self.parents.remove(&id);
+            }
+            self.statuses.remove(&key);
+            self.route_inputs
+                .invalidate(&ResolverInput::Parent(id.0, id.1));
+        }
+        for ((id, key), parent) in new_parents {
+            self.parents
+                .entry(id.clone())
+                .or_default()
+                .insert(key, parent);
+            self.route_inputs
+                .invalidate(&ResolverInput::Parent(id.0, id.1));
+        }
+    }
+
+    /// Updates the ports of a Service in the Gateways that use them.
+    fn update_service(&mut self, service: &NamespacedName) {
+        let Some(users) = self.service_users.get_mut(service) else {
+            return;
+        };
+        users.retain(|(used, gateway), routes| {
+            let resolved =
+                (*routes > 0).then(|| resolve_service(used, &self.objects, &self.policies));
+            let (resolved, backends) = (
+                resolved.flatten(),
+                self.backends.entry(gateway.clone()).or_default(),
+            );
+            if backends.services.get(used).map(|old| &**old) != resolved.as_ref() {
+                match resolved {
+                    Some(resolved) => backends.services.insert(used.clone(), Arc::new(resolved)),
+                    None => backends.services.remove(used),
+                };
+                self.dirty_outputs.insert(gateway.clone());
+            }
+            *routes > 0
+        });
+        if users.is_empty() {
+            self.service_users.remove(service);
+        }
+    }
+
+    fn update_policy_status(&mut self, key: &ResourceKey) {
+        let status = self.policies.get(key).map(|policy| {
+            let conditions = self.policies.conditions(policy, |service, port| {
+                let service = self.objects.services.find(service, false);
+                service.is_none_or(|found| found.spec.ports.iter().any(|own| own.name == port))
+            });
+            let users = policy
+                .targets
+                .iter()
+                .filter_map(|(service, _)| self.service_users.get(service));
+            let gateways: BTreeSet<_> = users
+                .flat_map(BTreeMap::keys)
+                .map(|(_, name)| name)
+                .collect();
+            let ancestors = gateways.into_iter().map(|gateway| ParentStatus {
+                parent_ref: ParentRef {
+                    group: Some(api::GROUP.to_owned()),
+                    kind: Some("Gateway".to_owned()),
+                    namespace: Some(gateway.namespace.to_string()),
+                    name: gateway.name.to_string(),
+                    ..ParentRef::default()
+                },
+                gateway: gateway.to_string(),
+                conditions: conditions.clone(),
+            });
+            ObjectStatus {
+                observed_generation: policy.meta.generation,
+                parents: ancestors.collect(),
+                ..ObjectStatus::default()
+            }
+        });
+        set_status(&mut self.statuses, key, status);
+    }
+
+    /// Combines a Gateway's listeners, routes and backends, and updates its status and those of its
+    /// ListenerSets.
+    fn update_output(&mut self, name: &NamespacedName) -> Option<GatewayChange> {
+        let mut listeners = Vec::new();
+        let gateway = self.gateways.get(name);
+        for (index, owner) in gateway
+            .iter()
+            .flat_map(|gateway| gateway.owners.iter().enumerate())
+        {
+            let statuses = owner.listeners.iter().map(|listener| {
+                let routes = self
+                    .listener_routes
+                    .get(&(owner.meta.key.clone(), listener.rules.name.clone()));
+                listeners.extend(listener.served().map(|served| {
+                    ResolvedListener {
+                        routes: routes
+                            .map(|routes| routes.served.clone())
+                            .unwrap_or_default(),
+                        ..served.clone()
+                    }
+                }));
+                listener.status(routes.map_or(0, |routes| routes.accepted))
+            });
+            let status = ObjectStatus {
+                attached_listener_sets: gateway
+                    .filter(|_| index == 0)
+                    .map(GatewayListeners::accepted_listener_sets),
+                ..owner.status(statuses.collect())
+            };
+            set_status(&mut self.statuses, &owner.meta.key, Some(status));
+        }
+        let after = gateway
+            .filter(|gateway| gateway.is_served())
+            .map(|gateway| {
+                let backends = self.backends.entry(name.clone()).or_default();
+                Arc::new(ResolvedGateway {
+                    meta: gateway.gateway.meta.clone(),
+                    mesh: gateway.gateway.spec.mesh.clone(),
+                    listeners,
+                    client_certificate: gateway.client_certificate.clone(),
+                    services: backends.services.clone(),
+                    mesh_services: backends.mesh_services.clone(),
+                })
+            });
+        let before = match &after {
+            Some(after) => self.resolved.insert(name.clone(), after.clone()),
+            None => {
+                self.backends.remove(name);
+                self.resolved.remove(name)
+            }
+        };
+        (before.is_some() || after.is_some()).then_some(GatewayChange { before, after })
+    }
+}
+
+/// Sets or removes a status. An equal one keeps its `Arc`.
+fn set_status(statuses: &mut ObjectStatuses, key: &ResourceKey, status: Option<ObjectStatus>) {
+    if statuses.get(key).map(|old| &**old) != status.as_ref() {
+        match status {
+            Some(status) => statuses.insert(key.clone(), Arc::new(status)),
+            None => statuses.remove(key),
+        };
+    }
+}

@@ -1,0 +1,236 @@
+//! Attaches routes to listeners.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
+use torii_resource::hostname;
+
+use crate::dependencies::ResolverInput;
+use crate::gateway::RouteParent;
+use crate::model::{RouteKind, intersection};
+use crate::objects::ApiObject;
+use crate::reference::{ApiFailure, ObjectReader};
+
+/// A route of any kind.
+#[derive(Debug)]
+pub(crate) struct RouteSpec {
+    pub(crate) kind: RouteKind,
+    pub(crate) parents: Vec<ParentRef>,
+    /// The valid hostnames, or `*` if the route lists none.
+    pub(crate) hostnames: Vec<Arc<str>>,
+    pub(crate) rules: RuleSpecs,
+}
+
+/// The rules of a route.
+#[derive(Debug)]
+pub(crate) enum RuleSpecs {
+    Http(Vec<api::HttpRule>),
+    Grpc(Vec<api::GrpcRule>),
+    Stream(Vec<api::StreamRule>),
+}
+
+impl RouteSpec {
+    fn new(
+        kind: RouteKind,
+        parents: Vec<ParentRef>,
+        hostnames: &[String],
+        rules: RuleSpecs,
+    ) -> Self {
+        let valid = hostnames
+            .iter()
+            .filter_map(|name| hostname::normalize(name));
+        let mut valid: BTreeSet<Arc<str>> = valid.map(Arc::from).collect();
+        valid.extend(hostnames.is_empty().then(|| "*".into()));
+        Self {
+            kind,
+            parents,
+            hostnames: Vec::from_iter(valid),
+            rules,
+        }
+    }
+}
+
+impl From<api::HTTPRoute> for RouteSpec {
+    fn from(route: api::HTTPRoute) -> Self {
+        let rules = route
+            .rules
+            .unwrap_or_else(|| vec![api::HttpRule::default()]);
+        Self::new(
+            RouteKind::Http,
+            route.parent_refs,
+            &route.hostnames,
+            RuleSpecs::Http(rules),
+        )
+    }
+}
+
+impl From<api::GRPCRoute> for RouteSpec {
+    fn from(route: api::GRPCRoute) -> Self {
+        Self::new(
+            RouteKind::Grpc,
+            route.parent_refs,
+            &route.hostnames,
+            RuleSpecs::Grpc(route.rules),
+        )
+    }
+}
+
+impl From<api::TLSRoute> for RouteSpec {
+    fn from(route: api::TLSRoute) -> Self {
+        Self::new(
+            RouteKind::Tls,
+            route.parent_refs,
+            &route.hostnames,
+            RuleSpecs::Stream(route.rules),
+        )
+    }
+}
+
+impl From<api::TCPRoute> for RouteSpec {
+    fn from(route: api::TCPRoute) -> Self {
+        Self::new(
+            RouteKind::Tcp,
+            route.parent_refs,
+            &[],
+            RuleSpecs::Stream(route.rules),
+        )
+    }
+}
+
+impl From<api::UDPRoute> for RouteSpec {
+    fn from(route: api::UDPRoute) -> Self {
+        Self::new(
+            RouteKind::Udp,
+            route.parent_refs,
+            &[],
+            RuleSpecs::Stream(route.rules),
+        )
+    }
+}
+
+/// The Gateways and ListenerSets by kind and name. A local and a global one can have the same name.
+pub(crate) type RouteParents =
+    BTreeMap<(&'static str, NamespacedName), BTreeMap<ResourceKey, RouteParent>>;
+
+/// Identifies a listener: the key of its Gateway or ListenerSet, and its name.
+pub(crate) type ListenerKey = (ResourceKey, Arc<str>);
+
+/// The result of one `parentRef`.
+#[derive(Debug)]
+pub(crate) struct ParentAttachment<'a> {
+    pub(crate) reference: &'a ParentRef,
+    pub(crate) parent: &'a RouteParent,
+    /// Never empty.
+    pub(crate) listeners: Result<Vec<ListenerKey>, ApiFailure>,
+}
+
+impl ParentAttachment<'_> {
+    /// Returns whether none of the listeners passes TLS through.
+    pub(crate) fn is_terminated(&self) -> bool {
+        let mut rules = self.parent.listeners.iter().flatten();
+        !rules.any(|rules| {
+            rules.is_passthrough
+                && self
+                    .listeners
+                    .iter()
+                    .flatten()
+                    .any(|(_, name)| *name == rules.name)
+        })
+    }
+}
+
+/// Returns the result of each `parentRef` that names a stored object. Others belong to another
+/// controller, or to nothing.
+pub(crate) fn attach<'a>(
+    route: &'a ApiObject<RouteSpec>,
+    parents: &'a RouteParents,
+    reader: &mut ObjectReader<'_>,
+) -> Vec<ParentAttachment<'a>> {
+    let attachments = route.spec.parents.iter().filter_map(|reference| {
+        let (kind, name) = reference.target(&route.meta.name.namespace)?;
+        let kind = ["Gateway", "ListenerSet"]
+            .into_iter()
+            .find(|known| *known == kind)?;
+        reader
+            .inputs
+            .insert(ResolverInput::Parent(kind, name.clone()));
+        // A global route never attaches to a zone's own Gateway.
+        let candidates = parents.get(&(kind, name.clone()))?.values();
+        let candidates = candidates.filter(|parent| parent.is_global || !route.meta.is_global);
+        let parent = candidates.min_by_key(|parent| parent.is_global)?;
+        Some(ParentAttachment {
+            reference,
+            parent,
+            listeners: select(route, reference, (parent, &name), reader),
+        })
+    });
+    attachments.collect()
+}
+
+fn select(
+    route: &ApiObject<RouteSpec>,
+    reference: &ParentRef,
+    (parent, name): (&RouteParent, &NamespacedName),
+    reader: &mut ObjectReader<'_>,
+) -> Result<Vec<ListenerKey>, ApiFailure> {
+    let fail = |reason, cause: &str| {
+        Err(ApiFailure::new(
+            reason,
+            format!("{} {name} {cause}", parent.key.kind),
+        ))
+    };
+    let Some(all) = &parent.listeners else {
+        return fail("NoMatchingParent", "is not accepted: see its conditions");
+    };
+    let mut listeners: Vec<_> = all.iter().collect();
+    listeners.retain(|listener| {
+        (reference.section_name.as_deref()).is_none_or(|name| *name == *listener.name)
+            && reference.port.is_none_or(|port| port == listener.port)
+    });
+    if listeners.is_empty() {
+        return fail(
+            "NoMatchingParent",
+            "has no listener with this sectionName and port",
+        );
+    }
+    listeners.retain(|listener| listener.kinds.contains(&route.spec.kind));
+    if listeners.is_empty() {
+        let cause = format!(
+            "has no matching listener that allows {}s",
+            route.spec.kind.name()
+        );
+        return fail("NotAllowedByListeners", &cause);
+    }
+    listeners.retain(|listener| {
+        reader.selects(
+            (listener.namespaces.as_ref(), "Same"),
+            &name.namespace,
+            &route.meta,
+        )
+    });
+    if listeners.is_empty() {
+        let cause = format!(
+            "does not allow routes from namespace {}: add it to the listener's allowedRoutes",
+            route.meta.name.namespace
+        );
+        return fail("NotAllowedByListeners", &cause);
+    }
+    let hostnames = &route.spec.hostnames;
+    listeners.retain(|listener| {
+        hostnames
+            .iter()
+            .any(|own| intersection(&listener.hostname, own).is_some())
+    });
+    if listeners.is_empty() {
+        return fail(
+            "NoMatchingListenerHostname",
+            "has no listener whose hostname matches spec.hostnames",
+        );
+    }
+    Ok(listeners
+        .iter()
+        .map(|listener| (parent.key.clone(), listener.name.clone()))
+        .collect())
+}

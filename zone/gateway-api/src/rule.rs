@@ -1,0 +1,208 @@
+//! Validates the rules of routes. The API server accepts much that would make Envoy reject a whole
+//! route table, so an invalid rule is replaced here by one that fails its own requests.
+
+mod filter;
+mod matches;
+
+use std::time::Duration;
+
+use torii_resource::duration::parse_nanos;
+use torii_resource::gateway_api as api;
+
+use crate::backend::RouteBackends;
+use crate::model::{ResolvedBackend, ResolvedMatch, ResolvedRetry, ResolvedRule};
+use crate::route::RuleSpecs;
+
+/// The largest weight that the CRDs allow.
+const MAX_WEIGHT: u32 = 1_000_000;
+
+/// The rules of a route, and why some of them are not served as written.
+#[derive(Debug, Default)]
+pub(crate) struct CheckedRules {
+    pub(crate) rules: Vec<ResolvedRule>,
+    /// Each starts with the path of the field.
+    pub(crate) errors: Vec<String>,
+}
+
+impl CheckedRules {
+    pub(crate) fn new(specs: &RuleSpecs, backends: &mut RouteBackends<'_, '_>) -> Self {
+        let mut checked = Self::default();
+        match specs {
+            RuleSpecs::Http(rules) => {
+                for rule in rules {
+                    let matches = checked.matches(&rule.matches, matches::http);
+                    checked.add(matches, |resolved, field| {
+                        forward(
+                            resolved,
+                            (&rule.filters, &rule.backend_refs),
+                            field,
+                            backends,
+                        )?;
+                        reject_persistence(rule.session_persistence.is_some(), field)?;
+                        timeouts_and_retry(resolved, rule, field)
+                    });
+                }
+            }
+            RuleSpecs::Grpc(rules) => {
+                for rule in rules {
+                    let matches = checked.matches(&rule.matches, matches::grpc);
+                    checked.add(matches, |resolved, field| {
+                        forward(
+                            resolved,
+                            (&rule.filters, &rule.backend_refs),
+                            field,
+                            backends,
+                        )?;
+                        reject_persistence(rule.session_persistence.is_some(), field)
+                    });
+                }
+            }
+            RuleSpecs::Stream(rules) => {
+                checked.add(Vec::new(), |resolved, field| {
+                    let references = rules.iter().take(1).flat_map(|rule| &rule.backend_refs);
+                    let references = references.enumerate();
+                    resolved.backends = references
+                        .filter_map(|each| backend(each, field, backends))
+                        .collect();
+                    Ok(())
+                });
+                if rules.len() > 1 {
+                    checked.errors.push(
+                        "spec.rules[1]: only the first rule is served: merge the rules".to_owned(),
+                    );
+                }
+            }
+        }
+        checked
+    }
+
+    /// Returns whether there are errors and no rule that works.
+    pub(crate) fn is_invalid(&self, specs: &RuleSpecs) -> bool {
+        let works = |rule: &ResolvedRule| {
+            !rule.is_invalid && (matches!(specs, RuleSpecs::Stream(_)) || !rule.matches.is_empty())
+        };
+        !self.errors.is_empty() && !self.rules.iter().any(works)
+    }
+
+    /// Converts the matches of the next rule. No matches means one that every request meets.
+    fn matches<T: Default>(
+        &mut self,
+        specs: &[T],
+        convert: fn(usize, &T) -> Result<ResolvedMatch, String>,
+    ) -> Vec<ResolvedMatch> {
+        let (any, rule) = ([T::default()], self.rules.len());
+        let specs = if specs.is_empty() { &any } else { specs };
+        let converted = specs.iter().enumerate().filter_map(|(index, spec)| {
+            let error = |cause| {
+                format!("spec.rules[{rule}].matches[{index}].{cause}; it matches no request")
+            };
+            convert(index, spec)
+                .map_err(|cause| self.errors.push(error(cause)))
+                .ok()
+        });
+        converted.collect()
+    }
+
+    fn add(
+        &mut self,
+        matches: Vec<ResolvedMatch>,
+        fill: impl FnOnce(&mut ResolvedRule, &str) -> Result<(), String>,
+    ) {
+        let mut rule = ResolvedRule {
+            matches,
+            ..ResolvedRule::default()
+        };
+        if let Err(cause) = fill(&mut rule, &format!("spec.rules[{}]", self.rules.len())) {
+            self.errors.push(format!("{cause}; the rule answers 500"));
+            rule = ResolvedRule {
+                matches: rule.matches,
+                is_invalid: true,
+                ..ResolvedRule::default()
+            };
+        }
+        self.rules.push(rule);
+    }
+}
+
+/// Resolves a backend. Returns `None` if its weight is zero.
+fn backend(
+    (index, spec): (usize, &api::BackendRef),
+    rule: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Option<ResolvedBackend> {
+    let target = backends.resolve(spec, &format!("{rule}.backendRefs[{index}]"));
+    let weight = spec.weight.unwrap_or(1).min(MAX_WEIGHT);
+    (weight > 0).then(|| ResolvedBackend {
+        index,
+        target,
+        weight,
+        request: torii_ir::HeaderEdits::default(),
+        response: torii_ir::HeaderEdits::default(),
+    })
+}
+
+/// Adds the filters and backends of an HTTP or gRPC rule.
+fn forward(
+    rule: &mut ResolvedRule,
+    (filters, references): (&[api::Filter], &[api::HttpBackendRef]),
+    field: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Result<(), String> {
+    for (index, spec) in references.iter().enumerate() {
+        let Some(mut backend) = backend((index, &spec.backend), field, backends) else {
+            continue;
+        };
+        let field = format!("{field}.backendRefs[{index}]");
+        filter::add_to_backend(&mut backend, &spec.filters, &field, backends)?;
+        rule.backends.push(backend);
+    }
+    filter::add_to_rule(rule, filters, field, backends)?;
+    if rule.redirect.is_some() && !references.is_empty() {
+        return Err(format!(
+            "{field}.backendRefs: must be empty with a RequestRedirect filter"
+        ));
+    }
+    Ok(())
+}
+
+fn reject_persistence(is_set: bool, field: &str) -> Result<(), String> {
+    match is_set {
+        true => Err(format!(
+            "{field}.sessionPersistence: is not supported: use a MeshLoadBalancingStrategy"
+        )),
+        false => Ok(()),
+    }
+}
+
+fn timeouts_and_retry(
+    rule: &mut ResolvedRule,
+    spec: &api::HttpRule,
+    field: &str,
+) -> Result<(), String> {
+    let duration = |text: &Option<String>, name: &str| {
+        let parsed = text.as_deref().map(|text| {
+            let nanos = parse_nanos(text)
+                .ok()
+                .and_then(|nanos| u64::try_from(nanos).ok());
+            nanos
+                .map(Duration::from_nanos)
+                .ok_or_else(|| format!("{field}.{name}: must be a duration such as 1m30s"))
+        });
+        parsed.transpose()
+    };
+    if let Some(timeouts) = &spec.timeouts {
+        rule.request_timeout = duration(&timeouts.request, "timeouts.request")?;
+        rule.backend_timeout = duration(&timeouts.backend_request, "timeouts.backendRequest")?;
+    }
+    if let Some(retry) = &spec.retry {
+        if retry.codes.iter().any(|code| !(400..600).contains(code)) {
+            return Err(format!("{field}.retry.codes: must be from 400 to 599"));
+        }
+        rule.retry = Some(ResolvedRetry {
+            codes: retry.codes.clone(),
+            attempts: retry.attempts.unwrap_or(1),
+            backoff: duration(&retry.backoff, "retry.backoff")?.filter(|time| !time.is_zero()),
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,252 @@
+//! Converts the filters of rules and backends. A filter that cannot be applied makes its rule
+//! invalid, because skipping it could bypass a check.
+
+use torii_ir::header::{validate_name, validate_text};
+use torii_ir::{HeaderAction, HeaderEdit, HeaderEdits, PathMatch, PathRewrite, RedirectStatus};
+use torii_resource::{gateway_api as api, hostname};
+
+use crate::backend::RouteBackends;
+use crate::model::{
+    BackendTarget, ResolvedBackend, ResolvedMirror, ResolvedRedirect, ResolvedRule,
+};
+use crate::reference::ApiFailure;
+use crate::rule::matches::literal_path;
+
+const MILLION: u64 = 1_000_000;
+
+pub(super) fn add_to_rule(
+    rule: &mut ResolvedRule,
+    filters: &[api::Filter],
+    field: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Result<(), String> {
+    for (index, filter) in filters.iter().enumerate() {
+        let field = format!("{field}.filters[{index}]");
+        let is_first_of = |types: &[&str]| {
+            !filters[..index]
+                .iter()
+                .any(|other| types.contains(&&*other.r#type))
+        };
+        match filter.r#type.as_str() {
+            "RequestMirror" => {
+                let (spec, field) = required(&filter.request_mirror, &field, "requestMirror")?;
+                let per_million = share(spec, &field)?;
+                let target = backends.resolve(&spec.backend_ref, &format!("{field}.backendRef"));
+                if target != BackendTarget::Invalid && per_million > 0 {
+                    rule.mirrors.push(ResolvedMirror {
+                        index,
+                        target,
+                        per_million,
+                    });
+                }
+            }
+            "RequestRedirect" | "URLRewrite"
+                if !is_first_of(&["RequestRedirect", "URLRewrite"]) =>
+            {
+                return Err(format!(
+                    "{field}: a rule can have only one RequestRedirect or URLRewrite"
+                ));
+            }
+            "RequestRedirect" => {
+                let (spec, field) = required(&filter.request_redirect, &field, "requestRedirect")?;
+                rule.redirect = Some(redirect(spec, &field)?);
+                rule.path = path(rule, spec.path.as_ref(), &field)?;
+            }
+            "URLRewrite" => {
+                let (spec, field) = required(&filter.url_rewrite, &field, "urlRewrite")?;
+                rule.host = host(spec.hostname.as_deref(), &field)?;
+                rule.path = path(rule, spec.path.as_ref(), &field)?;
+            }
+            "CORS" if !is_first_of(&["CORS"]) => {
+                return Err(format!("{field}: a rule can have only one CORS filter"));
+            }
+            "CORS" => {
+                let (spec, field) = required(&filter.cors, &field, "cors")?;
+                let lists = [
+                    &spec.allow_origins,
+                    &spec.allow_methods,
+                    &spec.allow_headers,
+                    &spec.expose_headers,
+                ];
+                let is_valid = |text: &String| {
+                    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
+                };
+                if !lists.into_iter().flatten().all(is_valid) {
+                    return Err(format!(
+                        "{field}: origins, methods and headers must be printable ASCII without spaces"
+                    ));
+                }
+                rule.cors = Some(spec.clone());
+            }
+            _ => edit_headers(
+                (&mut rule.request, &mut rule.response),
+                filter,
+                &field,
+                backends,
+            )?,
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn add_to_backend(
+    backend: &mut ResolvedBackend,
+    filters: &[api::Filter],
+    field: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Result<(), String> {
+    filters.iter().enumerate().try_for_each(|(index, filter)| {
+        let field = format!("{field}.filters[{index}]");
+        edit_headers(
+            (&mut backend.request, &mut backend.response),
+            filter,
+            &field,
+            backends,
+        )
+    })
+}
+
+/// Adds a header filter, and rejects any other.
+fn edit_headers(
+    (request, response): (&mut HeaderEdits, &mut HeaderEdits),
+    filter: &api::Filter,
+    field: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Result<(), String> {
+    let (edits, (spec, field)) = match filter.r#type.as_str() {
+        "RequestHeaderModifier" => (
+            request,
+            required(
+                &filter.request_header_modifier,
+                field,
+                "requestHeaderModifier",
+            )?,
+        ),
+        "ResponseHeaderModifier" => (
+            response,
+            required(
+                &filter.response_header_modifier,
+                field,
+                "responseHeaderModifier",
+            )?,
+        ),
+        "ExtensionRef" => {
+            let message = format!("{field}.extensionRef: Torii has no extension filters");
+            backends
+                .failures
+                .push(ApiFailure::new("InvalidKind", &message));
+            return Err(message);
+        }
+        other => return Err(format!("{field}.type: {other:?} is not supported here")),
+    };
+    for (list, headers, action) in [
+        ("set", &spec.set, HeaderAction::Set),
+        ("add", &spec.add, HeaderAction::Add),
+    ] {
+        for (index, header) in headers.iter().enumerate() {
+            // Gateway API ignores later entries with an equivalent name.
+            if headers[..index]
+                .iter()
+                .any(|earlier| earlier.name.eq_ignore_ascii_case(&header.name))
+            {
+                continue;
+            }
+            // Envoy would expand format operators, which can read the proxy's environment.
+            let edit = HeaderEdit::new(&header.name, &header.value.replace('%', "%%"), action);
+            let edit =
+                edit.map_err(|(part, cause)| format!("{field}.{list}[{index}].{part}: {cause}"));
+            edits.values.push(edit?);
+        }
+    }
+    for (index, name) in spec.remove.iter().enumerate() {
+        validate_name(name).map_err(|cause| format!("{field}.remove[{index}]: {cause}"))?;
+        edits.remove.push(name.clone());
+    }
+    Ok(())
+}
+
+/// Returns the settings of a filter, and their path.
+fn required<'a, T>(
+    value: &'a Option<T>,
+    filter: &str,
+    name: &str,
+) -> Result<(&'a T, String), String> {
+    let field = format!("{filter}.{name}");
+    match value {
+        Some(value) => Ok((value, field)),
+        None => Err(format!("{field}: is required for this filter type")),
+    }
+}
+
+/// Returns the share of requests that are mirrored, in millionths.
+fn share(spec: &api::MirrorFilter, field: &str) -> Result<u32, String> {
+    let (numerator, denominator) = match &spec.fraction {
+        Some(fraction) => (fraction.numerator, fraction.denominator.unwrap_or(100)),
+        None => (spec.percent.unwrap_or(100), 100),
+    };
+    let share = (u64::from(numerator) * MILLION).checked_div(denominator.into());
+    let share = share
+        .filter(|share| *share <= MILLION)
+        .and_then(|share| u32::try_from(share).ok());
+    share.ok_or_else(|| format!("{field}: the share must be from 0 to 100 percent"))
+}
+
+fn redirect(spec: &api::RedirectFilter, field: &str) -> Result<ResolvedRedirect, String> {
+    let status = RedirectStatus::from_code(spec.status_code.unwrap_or(302));
+    let status =
+        status.ok_or_else(|| format!("{field}.statusCode: must be 301, 302, 303, 307 or 308"))?;
+    if !matches!(spec.scheme.as_deref(), None | Some("http" | "https")) {
+        return Err(format!("{field}.scheme: must be http or https"));
+    }
+    if spec.port.is_some_and(|port| !(1..=65_535).contains(&port)) {
+        return Err(format!("{field}.port: must be from 1 to 65535"));
+    }
+    Ok(ResolvedRedirect {
+        status,
+        scheme: spec.scheme.clone(),
+        host: host(spec.hostname.as_deref(), field)?,
+        port: spec.port,
+    })
+}
+
+fn host(name: Option<&str>, field: &str) -> Result<Option<String>, String> {
+    let checked = name.map(|name| {
+        let name = hostname::normalize(name).filter(|name| !name.starts_with('*'));
+        name.ok_or_else(|| format!("{field}.hostname: must be a DNS name"))
+    });
+    checked.transpose()
+}
+
+fn path(
+    rule: &ResolvedRule,
+    spec: Option<&api::PathModifier>,
+    field: &str,
+) -> Result<Option<PathRewrite>, String> {
+    let (Some(spec), field) = (spec, format!("{field}.path")) else {
+        return Ok(None);
+    };
+    let replacement = |value, name| {
+        let (path, field): (&String, _) = required(value, &field, name)?;
+        validate_text(path).map_err(|cause| format!("{field}: {cause}"))?;
+        literal_path(if path.is_empty() { "/" } else { path }.to_owned(), &field)
+    };
+    match spec.r#type.as_str() {
+        "ReplaceFullPath" => Ok(Some(PathRewrite::Full(replacement(
+            &spec.replace_full_path,
+            "replaceFullPath",
+        )?))),
+        "ReplacePrefixMatch" => {
+            if !(rule.matches.iter()).all(|each| matches!(each.matcher.path, PathMatch::Prefix(_)))
+            {
+                return Err(format!(
+                    "{field}: ReplacePrefixMatch needs a PathPrefix match"
+                ));
+            }
+            let prefix = replacement(&spec.replace_prefix_match, "replacePrefixMatch")?;
+            Ok(Some(PathRewrite::Prefix(
+                prefix.trim_end_matches('/').to_owned(),
+            )))
+        }
+        other => Err(format!("{field}.type: unsupported value {other:?}")),
+    }
+}

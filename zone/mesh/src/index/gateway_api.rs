@@ -1,0 +1,137 @@
+//! Passes Gateway API objects to the resolver, and the resolved Gateways to the meshes of their
+//! proxies.
+
+use std::sync::Arc;
+
+use torii_gateway_api::{GatewayChange, MeshBackend, ObjectStatuses, ResolvedGateway};
+use torii_resource::gateway_api::{self, NamespacedName};
+use torii_resource::meta::label;
+use torii_resource::tags::SERVICE;
+use torii_resource::targetref::{BackendRef, ResourceIdentity, TargetRef};
+use torii_resource::{Resource, ResourceKey};
+
+use crate::index::mesh::MeshIndex;
+use crate::index::tables::{CrossMeshContext, Tables};
+use crate::index::{AffectedProxies, Index};
+use crate::model::ProxyId;
+
+impl Index {
+    /// Returns the status of the Gateway API objects, without the conditions that depend on Envoy.
+    /// Unchanged entries keep their `Arc`.
+    pub fn gateway_api_statuses(&self) -> &ObjectStatuses {
+        self.gateway_api.statuses()
+    }
+
+    /// Returns a Gateway that proxies may serve.
+    pub fn api_gateway(&self, name: &NamespacedName) -> Option<&Arc<ResolvedGateway>> {
+        self.gateway_api.gateway(name)
+    }
+
+    /// Returns the Gateway that a builtin gateway serves, without building its view.
+    pub fn api_gateway_of(&self, id: &ProxyId) -> Option<&Arc<ResolvedGateway>> {
+        self.meshes.get(&id.mesh)?.group_of(&id.name)?.api_gateway()
+    }
+
+    pub(super) fn put_gateway_api(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+        affected: &mut AffectedProxies,
+    ) {
+        let last_known_good = self.last_known_good.get(key).map(|spec| &spec[..]);
+        let result = self.gateway_api.put(key, resource, last_known_good);
+        self.record_decode_result(key, result, affected);
+    }
+
+    /// Resolves the changes of a batch, after the meshes have finished it.
+    pub(super) fn refresh_gateway_api(&mut self, affected: &mut AffectedProxies) {
+        let (meshes, context) = (&self.meshes, &self.context);
+        let changes = self
+            .gateway_api
+            .flush(&|mesh, backend| find_service(meshes.get(mesh)?.tables(), context, backend));
+        for GatewayChange { before, after } in changes {
+            let moved = before.filter(|old| after.as_ref().is_none_or(|new| new.mesh != old.mesh));
+            if let Some(old) = moved
+                && let Some(mesh) = self.meshes.get_mut(&*old.mesh)
+            {
+                mesh.put_api_gateway(&old.meta.name, None, affected);
+                if mesh.is_empty() {
+                    self.meshes.remove(&*old.mesh);
+                }
+            }
+            if let Some(new) = after {
+                let mesh = self.mesh_or_insert(&new.mesh);
+                mesh.put_api_gateway(&new.meta.name, Some(new.clone()), affected);
+            }
+        }
+    }
+
+    fn mesh_or_insert(&mut self, name: &str) -> &mut MeshIndex {
+        let entry = self.meshes.entry(name.to_owned());
+        entry.or_insert_with(|| MeshIndex::new(name, &self.context))
+    }
+}
+
+/// Returns the `kuma.io/service` of a backend if any zone has it, or had it recently.
+fn find_service(
+    tables: &Tables,
+    context: &CrossMeshContext,
+    backend: &MeshBackend,
+) -> Option<Arc<str>> {
+    let by_tag = |service: &str| {
+        let exists = tables.services.contains(service)
+            || tables.externals.contains(service)
+            || tables.last_protocols.all().contains_key(service)
+            || context.remote_service(&tables.mesh, service).is_some();
+        exists.then(|| Arc::from(service))
+    };
+    let (kind, name, port) = match backend {
+        MeshBackend::Tag(service) => return by_tag(service),
+        MeshBackend::Resource { kind, name, port } => (*kind, name, *port),
+    };
+    // Labels also select the services of other zones.
+    let labels = [
+        (label::DISPLAY_NAME, &name.name),
+        (label::NAMESPACE, &name.namespace),
+    ];
+    let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
+    let targets = [
+        TargetRef {
+            kind,
+            name: name.name.to_string(),
+            namespace: name.namespace.to_string(),
+            ..TargetRef::default()
+        },
+        TargetRef {
+            kind,
+            labels: labels
+                .map(|(key, value)| (key.to_owned(), value.to_string()))
+                .collect(),
+            ..TargetRef::default()
+        },
+    ];
+    let origin = ResourceIdentity {
+        name: String::new(),
+        labels: [].into(),
+    };
+    let resolved = targets.into_iter().find_map(|target| {
+        let backend = BackendRef {
+            target,
+            port,
+            weight: 1,
+        };
+        let tags = tables
+            .catalog
+            .resolve(&backend, &origin, &tables.zone)
+            .ok()?;
+        Some(Arc::from(tags.get(SERVICE)?.as_str()))
+    });
+    resolved.or_else(|| by_tag(&format!("{}_{}_svc_{}", name.name, name.namespace, port?)))
+}
+
+/// Returns the Gateway that a proxy with these tags may serve. The service tag is the one that the
+/// proxy's token is checked for, so it decides who gets the Gateway's private keys.
+pub(super) fn claimed_gateway(tags: &torii_resource::tags::Tags) -> Option<NamespacedName> {
+    let name = NamespacedName::parse(tags.get(gateway_api::GATEWAY_TAG)?)?;
+    (*tags.get(SERVICE)? == gateway_api::service_name(&name)).then_some(name)
+}
