@@ -11,6 +11,7 @@ use prost::Message as _;
 
 use torii_api::{AdmissionHooks, PlannedWrite, Problem, ProjectedState};
 use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
+use torii_resource::gateway_api::TLSSecret;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{
     ExternalService, Mesh, MeshExternalService, MeshGateway, MeshGatewayRoute, MeshHTTPRoute,
@@ -88,7 +89,9 @@ pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChang
         } else if is_kind::<MeshGateway>(kind) || is_external(kind) {
             meshes.insert(&key.mesh);
             versions.insert(key.clone(), version_to_keep(view, change));
-        } else if is_kind::<MeshGatewayRoute>(kind) || kind == MeshHTTPRoute::DESCRIPTOR.name {
+        } else if is_kind::<MeshGatewayRoute>(kind)
+            || [MeshHTTPRoute::DESCRIPTOR.name, TLSSecret::DESCRIPTOR.name].contains(&kind)
+        {
             versions.insert(key.clone(), version_to_keep(view, change));
         }
     }

@@ -336,6 +336,12 @@ impl GatewayGroup {
 
     /// Describes the group's MeshGateway for status reports.
     pub(super) fn served_gateway(&self) -> Option<ServedGateway> {
+        if let Some(gateway) = &self.api_gateway {
+            return Some(ServedGateway {
+                name: gateway.meta.key.name.clone(),
+                listeners: Vec::new(),
+            });
+        }
         let gateway = self.gateway.as_ref()?;
         let listeners = gateway.listeners.iter().zip(&self.listeners);
         let listeners = listeners.map(|(spec, bound)| {
