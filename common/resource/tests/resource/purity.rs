@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-const NO_IO_CRATES: [&str; 7] = [
+const NO_IO_CRATES: [&str; 8] = [
     "common/resource",
     "common/vip",
     "zone/explain",
