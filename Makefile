@@ -25,7 +25,7 @@ BENCH := $(CARGO) bench
 TEST := .ci/test
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test verify fmt docs chaos bench dist fuzz envoy
+.PHONY: help build demo test verify fmt docs screenshot chaos bench dist fuzz envoy
 
 define HELP
 make demo        run three global nodes, two zones and two gateways on this host
@@ -35,6 +35,7 @@ make build       build target/debug/torii
 make verify      check formatting, links, dependencies, lints and rustdoc; changes nothing
 make fmt         format the code
 make docs        regenerate docs/reference and build the book into target/book
+make screenshot  take the README's picture of the console again (needs Node.js)
 make chaos       simulate the store under faults (MINUTES=2; SEED=n replays one run)
 make bench       run the benchmarks; results are also written to target/bench/*.json
 make dist        build release archives, Debian packages, checksums and SBOMs
@@ -56,12 +57,18 @@ make test-NAME   run a longer test suite:
                  TORII_UPGRADE_FROM=binary; the default is the previous release)
   security       check access control, and attack three nodes as an unauthenticated client
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
+  console        drive Chromium through the web console; screenshots go to target/console (needs Node.js)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
-  telemetry      scrape proxies with Prometheus, and receive their OTLP traces and logs (installs the tools)
+  telemetry      scrape proxies with Prometheus, and receive their OTLP traces and logs (installs the tools;
+                 DASHBOARD=1 also evaluates the dashboard and the alerts against the demo)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
   targetref      Kuma's recorded answers for the Mesh* policies, with real Envoys (CASES=dir, CASE=name)
   kubernetes     build the images and run the chart on real clusters (needs root, apt and micromamba;
                  SCENARIOS='a b' selects scenarios, and SCENARIOS=main those of CI)
+  gateway-api    run the conformance suite of Gateway API on a real cluster (needs root, apt, micromamba and Go;
+                 TESTS='A B' selects tests; BIN_DIR=directory tests other binaries)
+  gateway-api-scale
+                 restart torii-kube and a zone with 5,000 routes, on a real API server (needs micromamba and Go)
   kubernetes-api run torii-kube against a real API server (needs micromamba)
 
 make chaos-NAME  run a fault test:
@@ -72,10 +79,12 @@ make chaos-NAME  run a fault test:
 
 make bench-NAME  run one benchmark:
   dataplane      the CPU time per request and the memory of a gateway, against commit $(BEFORE) (TORII_BENCH_ONLY=key)
+  console        the CPU cost of the traffic counters, and the load time, updates and size of the console
   xds            10,000 xDS streams on one zone (TORII_BENCH_STREAMS=n)
   store          the store against etcd $(ETCD_VERSION) (needs Go; TORII_BENCH_ONLY=race)
   wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
+  gateway-api    Gateway API on a real cluster, against Traefik (needs root, apt, micromamba and Go; BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
@@ -112,6 +121,9 @@ docs:
 	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-cli --test docs reference::
 	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-kube -p torii-workspace-hack --test reference
 	.ci/tool mdbook build
+
+screenshot: build envoy
+	common/console/browser/run screenshot.js $(OUT)/debug/torii docs/images/console.png
 
 chaos:
 	$(CARGO) run --bin chaos -- $(if $(SEED),--seed $(SEED) --trace,--minutes $(or $(MINUTES),2))
@@ -182,15 +194,23 @@ test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test -p torii-system-te
 test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture
 test-clients = cli/tests/e2e/clients/install.sh && \
-	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture
+	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture && \
+	$(CARGO) test -p torii-render --test conformance gateway_api::browser -- --ignored
+test-console = $(BUILD) && common/console/browser/run test.js $(OUT)/debug/torii
 test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && \
-	$(CARGO) test -p torii-cli --test e2e policies::telemetry:: -- --include-ignored --nocapture
+	$(CARGO) test -p torii-cli --test e2e -- --include-ignored --nocapture policies::telemetry:: $(if $(DASHBOARD),traffic::prometheus::)
 # This cluster has no node, so its pods do not run.
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
 	$(TEST) -p torii-kube --profile ci -E 'binary(real)'
 # After a failure, the logs are in target/cluster.
 SCENARIOS ?= $(SCENES)
+test-gateway-api-scale = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" \
+	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale
 test-kubernetes = $(BUILD) -p torii-kube && chaos/kubernetes/run $(OUT)/debug $(SCENARIOS)
+# The report and the logs are in target/cluster/gateway-api.
+test-gateway-api = $(if $(BIN_DIR)$(TESTS),,TORII_GATEWAY_API_SOURCE=$$(chaos/kubernetes/install-gateway-api source) \
+	$(CARGO) test -p torii-render --test conformance gateway_api::manifests -- --ignored &&) \
+	$(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/conformance/run $(or $(BIN_DIR),$(OUT)/debug) $(TESTS)
 
 # The limit is CPU time, so a busy host completes as many runs as an idle one. The first seed is
 # derived from the committed tree, so a failure is reproducible. Building like `make test` reuses its
@@ -212,6 +232,8 @@ against = TORII_BENCH_AGAINST=$$(chaos/bench/build-commit $(1)) && export TORII_
 BEFORE := 2136824b
 
 bench-dataplane = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dataplane
+bench-console = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench counters && \
+	common/console/browser/run bench.js $(OUT)/release/torii
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)
@@ -220,6 +242,8 @@ bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-targetref = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench targetref
 bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
+bench-gateway-api = $(if $(BIN_DIR),,$(BUILD_RELEASE) -p torii-kube &&) \
+	chaos/kubernetes/bench-gateway-api $(or $(BIN_DIR),$(OUT)/release) target/bench/gateway-api.json
 bench-compare = $(call against,$(or $(OLD),$(error usage: make bench-compare OLD=COMMIT))) && \
 	$(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
 

@@ -21,6 +21,7 @@ jobs:
           - test-clients
           - test-complexity
           - test-conformance
+          - test-gateway-api
           - test-kubernetes
           - test-load
           - test-openapi EXAMPLES=50
@@ -38,7 +39,7 @@ jobs:
         with:
           # The upgrade tests start from an older commit.
           fetch-depth: 0
-      # For h2spec.
+      # For h2spec and the conformance suite of Gateway API.
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
@@ -49,9 +50,9 @@ jobs:
       # Some tests need root to set up their networks.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 make ${{ matrix.target }}
       - uses: actions/upload-artifact@v4
-        if: ${{ failure() && matrix.target == 'test-kubernetes' }}
+        if: ${{ failure() && matrix.target == 'test-kubernetes' || !cancelled() && matrix.target == 'test-gateway-api' }}
         with:
-          name: cluster-logs
+          name: ${{ matrix.target }}
           path: target/cluster
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() && (startsWith(matrix.target, 'test-soak') || startsWith(matrix.target, 'chaos-')) }}

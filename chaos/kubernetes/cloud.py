@@ -1,5 +1,6 @@
 """What a cloud provider adds to a cluster: an address for each LoadBalancer Service, and a volume for each claim."""
 
+import ipaddress
 import threading
 import time
 
@@ -34,13 +35,19 @@ class Cloud:
         reconcile_forever(api, "/api/v1/persistentvolumeclaims", self.provision_volume)
 
     def assign_load_balancer(self, service):
-        """Assigns one address per IP family of the Service. kube-proxy forwards them like cluster IPs."""
+        """Assigns one address per IP family of the Service. kube-proxy forwards them like cluster IPs.
+
+        A Service with `loadBalancerIP` gets that address, or none if it is outside the cluster's range.
+        """
         meta, spec = service["metadata"], service["spec"]
         if spec["type"] != "LoadBalancer":
             return
         number = self.load_balancers.setdefault(meta["uid"], len(self.load_balancers) + 1)
         families = [family for family in self.network.families() if family.ip_family in spec["ipFamilies"]]
         addresses = [family.load_balancer_ip(number) for family in families]
+        if requested := spec.get("loadBalancerIP"):
+            ranges = [ipaddress.ip_network(family.load_balancer_cidr) for family in families]
+            addresses = [requested] if any(ipaddress.ip_address(requested) in cidr for cidr in ranges) else []
         if [ingress["ip"] for ingress in service["status"]["loadBalancer"].get("ingress", [])] != addresses:
             status = {"loadBalancer": {"ingress": [{"ip": address} for address in addresses]}}
             path = f"/api/v1/namespaces/{meta['namespace']}/services/{meta['name']}/status"

@@ -256,6 +256,7 @@ class Cluster:
             "get pods,services -A -o wide",
             "get events -A --field-selector=type=Warning",
             "get meshgatewayinstances,meshgateways,meshgatewayroutes -A",
+            "get gateways -A",
         ):
             print(self.kubectl(f"{command} --request-timeout=20s", check=False).stdout[-6000:], file=sys.stderr)
         exited = [self.dir / f"{name}.log" for name, process in self.processes.items() if process.poll() is not None]

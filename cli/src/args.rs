@@ -6,9 +6,9 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use torii_client::context::without_empty_variables;
 
 use crate::commands::{
-    api_resources, apply, audit, completions, context, delete, demo, demo_app, describe, diff, dp,
-    edit, exec_child, explain, generate, get, global, inspect, install, migrate, status, tokens,
-    translate, undo, uninstall, version, zone,
+    api_resources, apply, audit, completions, console, context, delete, demo, demo_app, describe,
+    diff, dp, edit, exec_child, explain, generate, get, global, inspect, install, migrate, status,
+    tokens, top, translate, undo, uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -20,6 +20,7 @@ Work with a control plane:
   torii apply -f gateway.yaml --wait         apply resources and wait until every gateway serves them
   torii get meshgateways                     list stored resources
   torii status                               show each proxy's revision and any problems
+  torii top routes                           show the request rate, errors and latency of each route
   torii audit                                show who changed what; `torii undo REVISION` reverts a change
   torii inspect proxy default/gateway-1      show the Envoy configuration generated for a proxy
   torii explain https://foo.example.com/api  show which route matches a request, and why
@@ -79,6 +80,8 @@ pub(crate) enum Command {
     Undo(undo::Undo),
     Delete(delete::Delete),
     Status(status::ShowStatus),
+    Top(top::Top),
+    Console(console::OpenConsole),
     Explain(Box<explain::Explain>),
     ApiResources(api_resources::ApiResources),
     Audit(audit::Audit),

@@ -5,10 +5,13 @@
 mod admission;
 mod defaults;
 mod error;
+mod gateway_api;
+mod services;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::Serialize;
 use torii_ads::access_log_path;
@@ -21,11 +24,13 @@ use torii_render::{
     PerProxyRenderer, ProxyIdentity, Rendered, XdsSnapshot, render_egress, render_ingress,
     render_sidecar,
 };
-use torii_resource::Document;
+use torii_resource::gateway_api::NamespacedName;
+use torii_resource::{Document, Resource};
 use torii_translate::Translator;
 use torii_translate::policy::telemetry::ProxyHost;
 
 pub use error::{FieldViolation, OfflineError};
+pub(crate) use services::ServiceManifests;
 
 /// The configuration rendered for a proxy.
 #[derive(Clone, Debug)]
@@ -169,9 +174,31 @@ pub fn explain_outbound(
     ))
 }
 
+/// Returns a proxy of a Gateway in `documents`. One is generated if the documents have none.
+///
+/// # Errors
+/// Fails if a document would be rejected or the Gateway is not among the documents.
+pub fn gateway_proxy(
+    documents: &[Document],
+    gateway: &NamespacedName,
+    zone: Option<&str>,
+) -> Result<ProxyId, OfflineError> {
+    let proxy = gateway_api::proxies(&build_resources(documents, zone)?).remove(gateway);
+    proxy.ok_or_else(|| OfflineError::GatewayNotFound(gateway.clone()))
+}
+
+fn build_resources(
+    documents: &[Document],
+    zone: Option<&str>,
+) -> Result<Vec<Arc<Resource>>, OfflineError> {
+    let mut resources = admission::admit_documents(documents, zone)?;
+    gateway_api::complete(&mut resources, zone);
+    Ok(resources)
+}
+
 /// Builds the index that results from applying all documents.
 fn build_index(documents: &[Document], zone: Option<&str>) -> Result<Index, OfflineError> {
-    let resources = admission::admit_documents(documents, zone)?;
+    let resources = build_resources(documents, zone)?;
     let mut index = Index::new(zone.unwrap_or_default()).with_placeholders();
     let changes = resources.into_iter();
     index.apply(changes.map(|resource| (resource.key.clone(), Some(resource))));

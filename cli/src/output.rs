@@ -11,6 +11,7 @@ pub(crate) mod progress;
 pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod terminal;
+pub(crate) mod traffic;
 
 pub(crate) use data::{
     OutputFormat, print, print_document, print_streaming, serialize_document, to_yaml,

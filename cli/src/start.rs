@@ -71,6 +71,8 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Undo(command) => command.run(terminal).await,
         Command::Delete(command) => command.run(terminal).await,
         Command::Status(command) => command.run(terminal).await,
+        Command::Top(command) => command.run(terminal).await,
+        Command::Console(command) => command.run(terminal).await,
         Command::Explain(command) => command.run(terminal).await,
         Command::ApiResources(command) => command.run(),
         Command::Audit(command) => Box::pin(command.run(terminal)).await,

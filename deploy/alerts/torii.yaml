@@ -15,6 +15,42 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'A {{ $labels.role }} control plane reports {{ $value }} errors of the category {{ $labels.category }}'
+      - alert: ToriiGatewayErrors
+        expr: >-
+          sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total{outcome=~"server_error|failed"}[5m]))
+          / sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total[5m])) > 0.05
+          and sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total[5m])) > 0.1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests of gateway {{ $labels.gateway }} in zone {{ $labels.zone }} fail'
+      - alert: ToriiRouteFailing
+        expr: >-
+          sum by (zone, mesh, gateway, route_kind, route) (rate(torii_gateway_requests_total{outcome=~"server_error|failed", route!=""}[5m]))
+          / sum by (zone, mesh, gateway, route_kind, route) (rate(torii_gateway_requests_total[5m])) > 0.5
+          and sum by (zone, mesh, gateway, route_kind, route) (rate(torii_gateway_requests_total[5m])) > 0.02
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests of route {{ $labels.route }} on gateway {{ $labels.gateway }} in zone {{ $labels.zone }} fail'
+      - alert: ToriiGatewayNoRoute
+        expr: >-
+          sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total{outcome="no_route"}[5m]))
+          / sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total[5m])) > 0.25
+          and sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests of gateway {{ $labels.gateway }} in zone {{ $labels.zone }} match no route'
+      - alert: ToriiGatewayRateLimited
+        expr: >-
+          sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total{outcome="rate_limited"}[5m]))
+          / sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total[5m])) > 0.1
+          and sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests of gateway {{ $labels.gateway }} in zone {{ $labels.zone }} exceed a rate limit'
       - alert: ToriiConfigRejected
         expr: sum by (zone) (torii_zone_proxies{state="rejected"}) > 0
         for: 5m

@@ -40,7 +40,7 @@ paths:
     get:
       tags:
       - System
-      summary: Lists the resource kinds.
+      summary: Lists the resource kinds, except those of Gateway API.
       operationId: listKinds
       responses:
         "200":
@@ -57,6 +57,549 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /backendservices:
+    get:
+      tags:
+      - BackendService
+      summary: Lists BackendService resources.
+      operationId: listBackendService
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/BackendServiceList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/backendservices/{name}":
+    get:
+      tags:
+      - BackendService
+      summary: Returns one BackendService.
+      operationId: getBackendService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/BackendService"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - BackendService
+      summary: Creates or replaces one BackendService.
+      operationId: putBackendService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/BackendService"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - BackendService
+      summary: Deletes one BackendService.
+      operationId: deleteBackendService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /backendtlspolicies:
+    get:
+      tags:
+      - BackendTLSPolicy
+      summary: Lists BackendTLSPolicy resources.
+      operationId: listBackendTLSPolicy
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/BackendTLSPolicyList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/backendtlspolicies/{name}":
+    get:
+      tags:
+      - BackendTLSPolicy
+      summary: Returns one BackendTLSPolicy.
+      operationId: getBackendTLSPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/BackendTLSPolicy"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - BackendTLSPolicy
+      summary: Creates or replaces one BackendTLSPolicy.
+      operationId: putBackendTLSPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/BackendTLSPolicy"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - BackendTLSPolicy
+      summary: Deletes one BackendTLSPolicy.
+      operationId: deleteBackendTLSPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /cabundles:
+    get:
+      tags:
+      - CABundle
+      summary: Lists CABundle resources.
+      operationId: listCABundle
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CABundleList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/cabundles/{name}":
+    get:
+      tags:
+      - CABundle
+      summary: Returns one CABundle.
+      operationId: getCABundle
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/CABundle"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - CABundle
+      summary: Creates or replaces one CABundle.
+      operationId: putCABundle
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CABundle"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - CABundle
+      summary: Deletes one CABundle.
+      operationId: deleteCABundle
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /circuit-breakers:
     get:
       tags:
@@ -298,6 +841,368 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /gatewayclasses:
+    get:
+      tags:
+      - GatewayClass
+      summary: Lists GatewayClass resources.
+      operationId: listGatewayClass
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayClassList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/gatewayclasses/{name}":
+    get:
+      tags:
+      - GatewayClass
+      summary: Returns one GatewayClass.
+      operationId: getGatewayClass
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/GatewayClass"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - GatewayClass
+      summary: Creates or replaces one GatewayClass.
+      operationId: putGatewayClass
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayClass"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - GatewayClass
+      summary: Deletes one GatewayClass.
+      operationId: deleteGatewayClass
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /gateways:
+    get:
+      tags:
+      - Gateway
+      summary: Lists Gateway resources.
+      operationId: listGateway
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/gateways/{name}":
+    get:
+      tags:
+      - Gateway
+      summary: Returns one Gateway.
+      operationId: getGateway
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/Gateway"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - Gateway
+      summary: Creates or replaces one Gateway.
+      operationId: putGateway
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/Gateway"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - Gateway
+      summary: Deletes one Gateway.
+      operationId: deleteGateway
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /global-secrets:
     get:
       tags:
@@ -664,6 +1569,187 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /grpcroutes:
+    get:
+      tags:
+      - GRPCRoute
+      summary: Lists GRPCRoute resources.
+      operationId: listGRPCRoute
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GRPCRouteList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/grpcroutes/{name}":
+    get:
+      tags:
+      - GRPCRoute
+      summary: Returns one GRPCRoute.
+      operationId: getGRPCRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/GRPCRoute"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - GRPCRoute
+      summary: Creates or replaces one GRPCRoute.
+      operationId: putGRPCRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GRPCRoute"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - GRPCRoute
+      summary: Deletes one GRPCRoute.
+      operationId: deleteGRPCRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /health-checks:
     get:
       tags:
@@ -882,6 +1968,368 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /httproutes:
+    get:
+      tags:
+      - HTTPRoute
+      summary: Lists HTTPRoute resources.
+      operationId: listHTTPRoute
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HTTPRouteList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/httproutes/{name}":
+    get:
+      tags:
+      - HTTPRoute
+      summary: Returns one HTTPRoute.
+      operationId: getHTTPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/HTTPRoute"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - HTTPRoute
+      summary: Creates or replaces one HTTPRoute.
+      operationId: putHTTPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/HTTPRoute"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - HTTPRoute
+      summary: Deletes one HTTPRoute.
+      operationId: deleteHTTPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /kubernetesnamespaces:
+    get:
+      tags:
+      - KubernetesNamespace
+      summary: Lists KubernetesNamespace resources.
+      operationId: listKubernetesNamespace
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KubernetesNamespaceList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/kubernetesnamespaces/{name}":
+    get:
+      tags:
+      - KubernetesNamespace
+      summary: Returns one KubernetesNamespace.
+      operationId: getKubernetesNamespace
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/KubernetesNamespace"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - KubernetesNamespace
+      summary: Creates or replaces one KubernetesNamespace.
+      operationId: putKubernetesNamespace
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/KubernetesNamespace"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - KubernetesNamespace
+      summary: Deletes one KubernetesNamespace.
+      operationId: deleteKubernetesNamespace
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /kubernetesservices:
     get:
       tags:
@@ -1027,6 +2475,187 @@ paths:
       - KubernetesService
       summary: Deletes one KubernetesService.
       operationId: deleteKubernetesService
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /listenersets:
+    get:
+      tags:
+      - ListenerSet
+      summary: Lists ListenerSet resources.
+      operationId: listListenerSet
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ListenerSetList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/listenersets/{name}":
+    get:
+      tags:
+      - ListenerSet
+      summary: Returns one ListenerSet.
+      operationId: getListenerSet
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/ListenerSet"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - ListenerSet
+      summary: Creates or replaces one ListenerSet.
+      operationId: putListenerSet
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ListenerSet"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - ListenerSet
+      summary: Deletes one ListenerSet.
+      operationId: deleteListenerSet
       parameters:
       - $ref: "#/components/parameters/nameInPath"
       - $ref: "#/components/parameters/If-Match"
@@ -10079,6 +11708,187 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /referencegrants:
+    get:
+      tags:
+      - ReferenceGrant
+      summary: Lists ReferenceGrant resources.
+      operationId: listReferenceGrant
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ReferenceGrantList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/referencegrants/{name}":
+    get:
+      tags:
+      - ReferenceGrant
+      summary: Returns one ReferenceGrant.
+      operationId: getReferenceGrant
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/ReferenceGrant"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - ReferenceGrant
+      summary: Creates or replaces one ReferenceGrant.
+      operationId: putReferenceGrant
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ReferenceGrant"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - ReferenceGrant
+      summary: Deletes one ReferenceGrant.
+      operationId: deleteReferenceGrant
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /retries:
     get:
       tags:
@@ -10182,6 +11992,187 @@ paths:
                 $ref: "#/components/schemas/ProblemDocument"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /tcproutes:
+    get:
+      tags:
+      - TCPRoute
+      summary: Lists TCPRoute resources.
+      operationId: listTCPRoute
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TCPRouteList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/tcproutes/{name}":
+    get:
+      tags:
+      - TCPRoute
+      summary: Returns one TCPRoute.
+      operationId: getTCPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/TCPRoute"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - TCPRoute
+      summary: Creates or replaces one TCPRoute.
+      operationId: putTCPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TCPRoute"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - TCPRoute
+      summary: Deletes one TCPRoute.
+      operationId: deleteTCPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /timeouts:
     get:
       tags:
@@ -10219,6 +12210,368 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /tlsroutes:
+    get:
+      tags:
+      - TLSRoute
+      summary: Lists TLSRoute resources.
+      operationId: listTLSRoute
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TLSRouteList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/tlsroutes/{name}":
+    get:
+      tags:
+      - TLSRoute
+      summary: Returns one TLSRoute.
+      operationId: getTLSRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/TLSRoute"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - TLSRoute
+      summary: Creates or replaces one TLSRoute.
+      operationId: putTLSRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TLSRoute"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - TLSRoute
+      summary: Deletes one TLSRoute.
+      operationId: deleteTLSRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /tlssecrets:
+    get:
+      tags:
+      - TLSSecret
+      summary: Lists TLSSecret resources.
+      operationId: listTLSSecret
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TLSSecretList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/tlssecrets/{name}":
+    get:
+      tags:
+      - TLSSecret
+      summary: Returns one TLSSecret.
+      operationId: getTLSSecret
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/TLSSecret"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - TLSSecret
+      summary: Creates or replaces one TLSSecret.
+      operationId: putTLSSecret
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TLSSecret"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - TLSSecret
+      summary: Deletes one TLSSecret.
+      operationId: deleteTLSSecret
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /tokens/dataplane:
     post:
       tags:
@@ -10593,6 +12946,66 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/gateway-api/deployments:
+    put:
+      tags:
+      - Status
+      summary: |-
+        Records the addresses that the Gateways of the global control plane have in this Kubernetes
+        cluster.
+      description: |-
+        `torii-kube` sends the whole list whenever it changes. From then on, the zone does not report the
+        addresses of proxies as those of their Gateway.
+      operationId: putGatewayDeployments
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                $ref: "#/components/schemas/GatewayDeployment"
+        required: true
+      responses:
+        "204":
+          description: The list is stored.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/gateway-api/status:
+    get:
+      tags:
+      - Status
+      summary: "Streams the status of Gateway API objects: first all of them, then each change."
+      description: >-
+        A zone gives its own view. The global control plane sums up the zones that
+        serve each object.
+      operationId: watchGatewayApiStatus
+      responses:
+        "200":
+          description: A stream that does not end.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: "#/components/schemas/GatewayApiStatusEvent"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /torii/hostnames:
     get:
       tags:
@@ -10765,6 +13178,76 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "404":
           description: The Dataplane or its mesh does not exist.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/proxies/{mesh}/{name}/routes":
+    get:
+      tags:
+      - Proxies
+      summary: >-
+        Lists the routes of a builtin gateway in match order, with their policies and
+        backends.
+      operationId: listGatewayRoutes
+      parameters:
+      - $ref: "#/components/parameters/meshInPath"
+      - $ref: "#/components/parameters/nameInPath"
+      - name: zone
+        in: query
+        description: |-
+          Zone of the proxy. With this parameter, the global control plane also accepts the name that the
+          proxy has in its zone.
+        required: false
+        schema:
+          type: string
+      - name: size
+        in: query
+        description: "Maximum number of routes. Larger values mean 200. Default: 50."
+        required: false
+        schema:
+          type: integer
+          format: int32
+          minimum: 0
+      - name: offset
+        in: query
+        description: Number of routes to skip.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          minimum: 0
+      - name: search
+        in: query
+        description: >-
+          Includes only routes whose host, resource name, path or backend contains this
+          text.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: A page of routes.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayRouteList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The proxy does not exist or is not a builtin gateway.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProblemDocument"
+        "502":
+          description: The zone of the proxy is unreachable.
           content:
             application/json:
               schema:
@@ -11045,6 +13528,170 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/traffic:
+    get:
+      tags:
+      - Inspection
+      summary: >-
+        Returns the request rate, outcomes and latency of gateways, listeners, routes
+        or backends.
+      operationId: getTraffic
+      parameters:
+      - name: level
+        in: query
+        description: What each row stands for.
+        required: false
+        schema:
+          type: string
+          description: What each row of a traffic report stands for.
+          enum:
+          - gateway
+          - listener
+          - route
+          - backend
+      - name: mesh
+        in: query
+        description: Includes only this mesh.
+        required: false
+        schema:
+          type: string
+      - name: gateway
+        in: query
+        description: Includes only gateways with this resource name.
+        required: false
+        schema:
+          type: string
+      - name: zone
+        in: query
+        description: Includes only this zone.
+        required: false
+        schema:
+          type: string
+      - name: route
+        in: query
+        description: Includes only routes with this resource name.
+        required: false
+        schema:
+          type: string
+      - name: byZone
+        in: query
+        description: Returns a row for each zone instead of their sum.
+        required: false
+        schema:
+          type: boolean
+      - name: history
+        in: query
+        description: >-
+          Adds the recent history to each gateway's row. Has no effect at other levels,
+          or with `route`.
+        required: false
+        schema:
+          type: boolean
+      - name: limit
+        in: query
+        description: Returns only this many of the busiest rows.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          minimum: 0
+      responses:
+        "200":
+          description: The recent traffic.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TrafficReport"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/traffic/watch:
+    get:
+      tags:
+      - Inspection
+      summary: Streams the traffic of gateways, one complete report per line.
+      operationId: watchTraffic
+      parameters:
+      - name: level
+        in: query
+        description: What each row stands for.
+        required: false
+        schema:
+          type: string
+          description: What each row of a traffic report stands for.
+          enum:
+          - gateway
+          - listener
+          - route
+          - backend
+      - name: mesh
+        in: query
+        description: Includes only this mesh.
+        required: false
+        schema:
+          type: string
+      - name: gateway
+        in: query
+        description: Includes only gateways with this resource name.
+        required: false
+        schema:
+          type: string
+      - name: zone
+        in: query
+        description: Includes only this zone.
+        required: false
+        schema:
+          type: string
+      - name: route
+        in: query
+        description: Includes only routes with this resource name.
+        required: false
+        schema:
+          type: string
+      - name: byZone
+        in: query
+        description: Returns a row for each zone instead of their sum.
+        required: false
+        schema:
+          type: boolean
+      - name: history
+        in: query
+        description: >-
+          Adds the recent history to each gateway's row. Has no effect at other levels,
+          or with `route`.
+        required: false
+        schema:
+          type: boolean
+      - name: limit
+        in: query
+        description: Returns only this many of the busiest rows.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          minimum: 0
+      responses:
+        "200":
+          description: The current report, then one for each change, at most one per second.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: "#/components/schemas/TrafficReport"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   "/torii/undo/{revisions}":
     post:
       tags:
@@ -11286,6 +13933,187 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /udproutes:
+    get:
+      tags:
+      - UDPRoute
+      summary: Lists UDPRoute resources.
+      operationId: listUDPRoute
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/UDPRouteList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/udproutes/{name}":
+    get:
+      tags:
+      - UDPRoute
+      summary: Returns one UDPRoute.
+      operationId: getUDPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: "#/components/schemas/UDPRoute"
+                - $ref: "#/components/schemas/KubernetesObject"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - UDPRoute
+      summary: Creates or replaces one UDPRoute.
+      operationId: putUDPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/UDPRoute"
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - UDPRoute
+      summary: Deletes one UDPRoute.
+      operationId: deleteUDPRoute
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteResponse"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /virtual-outbounds:
     get:
       tags:
@@ -12741,6 +15569,34 @@ components:
         kumaCpCompatible:
           type: boolean
           description: Always true.
+    ApiCondition:
+      type: object
+      description: A Kubernetes condition.
+      required:
+      - type
+      - status
+      - reason
+      - message
+      properties:
+        type:
+          type: string
+          description: For example [`ACCEPTED`].
+        status:
+          $ref: "#/components/schemas/ApiConditionStatus"
+          description: Whether the condition holds.
+        reason:
+          type: string
+          description: A word that Gateway API defines for the type.
+        message:
+          type: string
+          description: The cause and the fix.
+    ApiConditionStatus:
+      type: string
+      description: Whether a condition holds.
+      enum:
+      - "True"
+      - "False"
+      - Unknown
     ApiServer:
       type: object
       required:
@@ -13323,6 +16179,157 @@ components:
           items:
             $ref: "#/components/schemas/EditTrace"
           description: Mutations of the response headers.
+    GatewayAddress:
+      type: object
+      description: An address of a Gateway.
+      properties:
+        type:
+          type:
+          - string
+          - "null"
+          description: "`IPAddress` (the default) or `Hostname`."
+          default: null
+        value:
+          type: string
+          description: Empty requests any address of the type.
+          default: ""
+    GatewayApiStatusChange:
+      type: object
+      description: The new status of one object.
+      required:
+      - kind
+      - name
+      properties:
+        kind:
+          type: string
+          description: For example `HTTPRoute`.
+        namespace:
+          type: string
+          description: Empty for a GatewayClass.
+        name:
+          type: string
+          description: The name within the namespace.
+        global:
+          type: boolean
+          description: |-
+            Whether the object was written at the global control plane. A zone can have an object of its
+            own with the same name.
+        status:
+          oneOf:
+          - $ref: "#/components/schemas/ObjectStatus"
+            description: Absent if the object no longer has a status.
+          - type: "null"
+    GatewayApiStatusEvent:
+      type: object
+      description: One line of `GET /torii/gateway-api/status`.
+      required:
+      - changes
+      properties:
+        full:
+          type: boolean
+          description: Set on the first line, which lists every object that has a status.
+        changes:
+          type: array
+          items:
+            $ref: "#/components/schemas/GatewayApiStatusChange"
+          description: The objects whose status changed since the previous line.
+    GatewayDeployment:
+      type: object
+      description: |-
+        What a Kubernetes cluster runs for a Gateway of the global control plane. An item of
+        `PUT /torii/gateway-api/deployments`.
+      required:
+      - namespace
+      - name
+      properties:
+        namespace:
+          type: string
+          description: Namespace of the Gateway.
+        name:
+          type: string
+          description: Name of the Gateway.
+        addresses:
+          type: array
+          items:
+            $ref: "#/components/schemas/GatewayAddress"
+          description: The addresses at which clients reach it in this cluster.
+        problem:
+          type: string
+          description: Why the cluster does not run it, and the fix. Empty otherwise.
+      additionalProperties: false
+    GatewayInZone:
+      type: object
+      description: The state of a Gateway in one zone.
+      required:
+      - gateway
+      - zone
+      - programmed
+      - reason
+      - attachedRoutes
+      - addresses
+      properties:
+        gateway:
+          type: string
+          description: "`NAMESPACE/NAME` of the Gateway."
+        zone:
+          type: string
+          description: Name of the zone.
+        programmed:
+          $ref: "#/components/schemas/ApiConditionStatus"
+          description: Whether a proxy in the zone serves it.
+        reason:
+          type: string
+          description: The reason of the `Programmed` condition.
+        attachedRoutes:
+          type: integer
+          format: int32
+          description: The number of routes of each listener, added up.
+          minimum: 0
+        addresses:
+          type: array
+          items:
+            type: string
+          description: Its addresses in the zone.
+    GatewayParentRef:
+      type: object
+      description: The Gateway or ListenerSet that an object attaches to.
+      properties:
+        group:
+          type:
+          - string
+          - "null"
+          description: Defaults to `gateway.networking.k8s.io`.
+          default: null
+        kind:
+          type:
+          - string
+          - "null"
+          description: Defaults to `Gateway`.
+          default: null
+        namespace:
+          type:
+          - string
+          - "null"
+          description: Defaults to the namespace of the referring object.
+          default: null
+        name:
+          type: string
+          description: Name of the parent.
+          default: ""
+        sectionName:
+          type:
+          - string
+          - "null"
+          description: Selects the listener with this name.
+          default: null
+        port:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: Selects the listeners with this port.
+          default: null
+          minimum: 0
     GatewayRequest:
       type: object
       description: An HTTP/1.1 request to a gateway, as the client sends it.
@@ -13369,6 +16376,33 @@ components:
             - type: string
           description: All other headers, in order.
       additionalProperties: false
+    GatewayRouteList:
+      type: object
+      description: The listeners of a gateway and one page of its routes.
+      properties:
+        gateway:
+          oneOf:
+          - $ref: "#/components/schemas/ListedResource"
+            description: The MeshGateway or Gateway. Absent if none selects the proxy.
+          - type: "null"
+          default: null
+        listeners:
+          type: array
+          items:
+            $ref: "#/components/schemas/ListedPort"
+          description: In ascending port order.
+          default: []
+        total:
+          type: integer
+          description: Number of routes on all pages.
+          default: 0
+          minimum: 0
+        routes:
+          type: array
+          items:
+            $ref: "#/components/schemas/ListedRoute"
+          description: By port and host, and then in match order.
+          default: []
     GatewaySelector:
       type: object
       description: >-
@@ -13629,6 +16663,170 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/KindDocument"
+    LatencyPercentiles:
+      type: object
+      description: |-
+        Times from the first byte of a request to the last byte of its response, in milliseconds,
+        estimated from a histogram.
+      required:
+      - p50Ms
+      - p95Ms
+      - p99Ms
+      properties:
+        p50Ms:
+          type: number
+          format: double
+          description: The median.
+        p95Ms:
+          type: number
+          format: double
+          description: The 95th percentile.
+        p99Ms:
+          type: number
+          format: double
+          description: The 99th percentile.
+    ListedPolicy:
+      type: object
+      description: The effect of a filter or policy on a route.
+      properties:
+        effect:
+          type: string
+          description: Short description, such as `timeout 15s`.
+          default: ""
+        resource:
+          oneOf:
+          - $ref: "#/components/schemas/ListedResource"
+            description: The policy. Absent for a default or a filter of the route itself.
+          - type: "null"
+          default: null
+    ListedPort:
+      type: object
+      description: An open port of a gateway.
+      properties:
+        name:
+          type: string
+          description: Name of the Envoy listener.
+          default: ""
+        port:
+          type: integer
+          format: int32
+          description: Port number.
+          default: 0
+          minimum: 0
+        protocol:
+          type: string
+          description: Such as `HTTP`, `HTTPS`, `TLS` or `TCP`.
+          default: ""
+    ListedResource:
+      type: object
+      description: Identifies a resource by its name in the zone.
+      properties:
+        kind:
+          type: string
+          description: Name of the kind.
+          default: ""
+        mesh:
+          type: string
+          description: Empty for global-scoped kinds.
+          default: ""
+        name:
+          type: string
+          description: Name of the resource.
+          default: ""
+    ListedRoute:
+      type: object
+      description: >-
+        One match of a route on one host, or the route of a listener that proxies
+        connections.
+      properties:
+        port:
+          type: integer
+          format: int32
+          description: Port of the listener.
+          default: 0
+          minimum: 0
+        host:
+          type: string
+          description: "The hostname or SNI: a name, `*.DOMAIN` or `*`."
+          default: ""
+        id:
+          type: string
+          description: Name of the route in Envoy. Empty for connections.
+          default: ""
+        position:
+          type: integer
+          description: Position in the match order of the host, from 1.
+          default: 0
+          minimum: 0
+        resource:
+          $ref: "#/components/schemas/ListedResource"
+          description: The route resource.
+          default:
+            kind: ""
+            mesh: ""
+            name: ""
+        rule:
+          type: integer
+          description: Index of the rule in the resource.
+          default: 0
+          minimum: 0
+        condition:
+          type: string
+          description: Human-readable match conditions.
+          default: ""
+        shadowed:
+          type:
+          - string
+          - "null"
+          description: Why no request can match, if that is so.
+          default: null
+        response:
+          type:
+          - string
+          - "null"
+          description: The response, if the gateway sends it without contacting a backend.
+          default: null
+        policies:
+          type: array
+          items:
+            $ref: "#/components/schemas/ListedPolicy"
+          description: The filters and policies that apply.
+          default: []
+        backends:
+          type: array
+          items:
+            $ref: "#/components/schemas/BackendTrace"
+          description: The backends with their shares and endpoints.
+          default: []
+    ListenerStatus:
+      type: object
+      description: The status of one listener.
+      required:
+      - name
+      - supportedKinds
+      - attachedRoutes
+      - conditions
+      properties:
+        name:
+          type: string
+          description: Name of the listener.
+        supportedKinds:
+          type: array
+          items:
+            type: string
+          description: >-
+            The route kinds that may attach. All are in the group
+            `gateway.networking.k8s.io`.
+        attachedRoutes:
+          type: integer
+          format: int32
+          description: Number of accepted routes, even if the listener itself is invalid.
+          minimum: 0
+        conditions:
+          type: array
+          items:
+            $ref: "#/components/schemas/ApiCondition"
+          description: Its conditions.
     LocalReply:
       type: object
       description: A response that the gateway generates itself.
@@ -13834,6 +17032,51 @@ components:
         path:
           type: string
           description: Normalized path and query. Unmodified if the request fails before normalization.
+    ObjectStatus:
+      type: object
+      description: >-
+        The status of an object of any kind. Fields that its kind does not have are
+        empty.
+      properties:
+        observedGeneration:
+          type: integer
+          format: int64
+          description: The generation that all conditions are about.
+          default: 0
+        conditions:
+          type: array
+          items:
+            $ref: "#/components/schemas/ApiCondition"
+          description: Of a GatewayClass, Gateway or ListenerSet.
+          default: []
+        listeners:
+          type: array
+          items:
+            $ref: "#/components/schemas/ListenerStatus"
+          description: Of a Gateway or ListenerSet, in the order of its spec.
+          default: []
+        attachedListenerSets:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: Number of accepted ListenerSets of a Gateway.
+          default: null
+          minimum: 0
+        addresses:
+          type: array
+          items:
+            $ref: "#/components/schemas/GatewayAddress"
+          description: Of a Gateway.
+          default: []
+        parents:
+          type: array
+          items:
+            $ref: "#/components/schemas/ParentStatus"
+          description: >-
+            The parents of a route that Torii serves, or the ancestors of a
+            BackendTLSPolicy.
+          default: []
     OutboundExplanation:
       type: object
       description: Step-by-step explanation of an application's outbound request.
@@ -13999,6 +17242,91 @@ components:
       - Updated
       - Unchanged
       - Deleted
+    OutcomeCounts:
+      type: object
+      description: Numbers of requests by how they ended. A TCP connection counts as one request.
+      properties:
+        success:
+          type: integer
+          format: int64
+          description: A backend responded with 1xx or 2xx, or accepted the TCP connection.
+          default: 0
+          minimum: 0
+        redirect:
+          type: integer
+          format: int64
+          description: A backend or the route responded with 3xx.
+          default: 0
+          minimum: 0
+        clientError:
+          type: integer
+          format: int64
+          description: A backend responded with 4xx.
+          default: 0
+          minimum: 0
+        serverError:
+          type: integer
+          format: int64
+          description: A backend responded with 5xx.
+          default: 0
+          minimum: 0
+        noRoute:
+          type: integer
+          format: int64
+          description: Envoy responded with 404 because no route matched.
+          default: 0
+          minimum: 0
+        denied:
+          type: integer
+          format: int64
+          description: Envoy responded with 403 because the client has no permission.
+          default: 0
+          minimum: 0
+        rateLimited:
+          type: integer
+          format: int64
+          description: Envoy responded because of a rate limit.
+          default: 0
+          minimum: 0
+        rejected:
+          type: integer
+          format: int64
+          description: Envoy responded with another 4xx, for example to a malformed request.
+          default: 0
+          minimum: 0
+        failed:
+          type: integer
+          format: int64
+          description: |-
+            Envoy responded with 5xx, for example because the backend was unreachable or timed out, or
+            the backend broke off its response.
+          default: 0
+          minimum: 0
+        canceled:
+          type: integer
+          format: int64
+          description: The client left before a response began.
+          default: 0
+          minimum: 0
+    ParentStatus:
+      type: object
+      description: The status of a route or policy with respect to one parent.
+      required:
+      - parentRef
+      - gateway
+      - conditions
+      properties:
+        parentRef:
+          $ref: "#/components/schemas/GatewayParentRef"
+          description: The reference as a route has it, or the Gateway that uses a policy.
+        gateway:
+          type: string
+          description: The Gateway of that parent, as `NAMESPACE/NAME`. Kubernetes has no such field.
+        conditions:
+          type: array
+          items:
+            $ref: "#/components/schemas/ApiCondition"
+          description: Its conditions.
     PolicyAttachment:
       type: object
       description: A part of a sidecar that policies apply to.
@@ -15563,6 +18891,13 @@ components:
           items:
             $ref: "#/components/schemas/NextExpiry"
           description: The next token or certificate of each kind to expire.
+        gateways:
+          type: array
+          items:
+            $ref: "#/components/schemas/GatewayInZone"
+          description: |-
+            The Gateways of Gateway API, once for each zone that should serve them. The global control
+            plane lists only those that were written there.
     StoreConfiguration:
       type: object
       required:
@@ -15664,6 +18999,167 @@ components:
           items:
             $ref: "#/components/schemas/Choice"
           description: The other candidates, in order.
+    TrafficKey:
+      type: object
+      description: What a row counts. Fields that the query does not group by are absent.
+      required:
+      - mesh
+      - gateway
+      - kind
+      properties:
+        mesh:
+          type: string
+          description: Mesh of the gateway's proxies.
+        gateway:
+          type: string
+          description: Resource name of the gateway.
+        kind:
+          type: string
+          description: "`MeshGateway` or `Gateway`."
+        listener:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: Port of the listener.
+          minimum: 0
+        route:
+          type:
+          - string
+          - "null"
+          description: |-
+            `KIND/MESH/NAME/rule/N/match/N`, as `torii explain` shows it. Empty for requests without a
+            route and for TCP connections. `(other)` for the routes beyond the zone's limit.
+        backend:
+          type:
+          - string
+          - "null"
+          description: Name of the service. Empty for requests that had none.
+        zone:
+          type:
+          - string
+          - "null"
+          description: Name of the zone.
+    TrafficPoint:
+      type: object
+      description: The traffic of one step.
+      required:
+      - counts
+      properties:
+        counts:
+          $ref: "#/components/schemas/OutcomeCounts"
+          description: Requests within the step.
+        latency:
+          oneOf:
+          - $ref: "#/components/schemas/LatencyPercentiles"
+            description: Absent if no HTTP request was completed within the step.
+          - type: "null"
+    TrafficReport:
+      type: object
+      description: The recent traffic of gateways.
+      required:
+      - windowSeconds
+      - stepSeconds
+      - zones
+      - rows
+      - omitted
+      properties:
+        windowSeconds:
+          type: integer
+          format: int64
+          description: The time over which rates and percentiles are computed.
+          minimum: 0
+        stepSeconds:
+          type: integer
+          format: int64
+          description: The time between two points of a history.
+          minimum: 0
+        zones:
+          type: array
+          items:
+            $ref: "#/components/schemas/TrafficZone"
+          description: The selected zones, sorted by name.
+        rows:
+          type: array
+          items:
+            $ref: "#/components/schemas/TrafficRow"
+          description: Busiest first. Something that has had no request recently has no row.
+        omitted:
+          type: integer
+          description: Number of rows that `limit` removed.
+          minimum: 0
+    TrafficRow:
+      allOf:
+      - $ref: "#/components/schemas/TrafficKey"
+        description: What is counted.
+      - type: object
+        required:
+        - rate
+        - recent
+        - total
+        - stale
+        properties:
+          rate:
+            type: number
+            format: double
+            description: Requests per second within the window.
+          recent:
+            $ref: "#/components/schemas/OutcomeCounts"
+            description: Requests within the window.
+          latency:
+            oneOf:
+            - $ref: "#/components/schemas/LatencyPercentiles"
+              description: Absent if no HTTP request was completed within the window.
+            - type: "null"
+          total:
+            $ref: "#/components/schemas/OutcomeCounts"
+            description: |-
+              Requests since the zones began to count them. Includes stale zones. Starts again when a zone
+              control plane restarts.
+          history:
+            type: array
+            items:
+              $ref: "#/components/schemas/TrafficPoint"
+            description: One point per step, oldest first.
+          stale:
+            type: boolean
+            description: >-
+              Whether every zone of this row is stale, so that it shows their last known
+              values.
+          staleZones:
+            type: array
+            items:
+              type: string
+            description: >-
+              The stale zones that had such traffic. Unless the row is `stale`, only `total`
+              includes them.
+      description: The traffic of a gateway, listener, route or backend.
+    TrafficZone:
+      type: object
+      description: How current the counters of a zone are.
+      required:
+      - name
+      - stale
+      properties:
+        name:
+          type: string
+          description: Name of the zone.
+        stale:
+          type: boolean
+          description: Whether the zone is not reporting. Its traffic is then unknown, not zero.
+        updatedAt:
+          type:
+          - string
+          - "null"
+          format: date-time
+          description: When its last report arrived. Absent if there is none, as for a Kuma zone.
+        ageSeconds:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: Age of that report.
+          minimum: 0
     UnassignedHostname:
       type: object
       description: A hostname that a provider requested but did not get.
@@ -15972,6 +19468,388 @@ components:
         kumaCp:
           $ref: "#/components/schemas/ZoneVersionInfo"
           description: Version of the control plane.
+    BackendService:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - BackendService
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            isExternalName:
+              type:
+              - boolean
+              - "null"
+              description: Whether the type is `ExternalName`, which routes may not use.
+            ports:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Empty if the port has no name.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: The port that routes refer to.
+                  protocol:
+                    type:
+                    - string
+                    - "null"
+                    description: "`TCP` (the default), `UDP` or `SCTP`."
+                  appProtocol:
+                    type:
+                    - string
+                    - "null"
+                    description: For example `kubernetes.io/h2c`.
+                  endpoints:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        address:
+                          type: string
+                          description: The address of the pod.
+                        port:
+                          type: integer
+                          minimum: 0
+                          description: The port on that address.
+                        isTerminating:
+                          type:
+                          - boolean
+                          - "null"
+                          description: If true, it gets traffic only while no other endpoint is ready.
+                        mesh:
+                          type:
+                          - string
+                          - "null"
+                          description: The mesh of the pod's sidecar, if this port is redirected to one.
+                      required:
+                      - address
+                      - port
+                      description: An endpoint that is ready, or that is terminating but still serves.
+                    description: Those that are serving, sorted and without duplicates.
+                description: >-
+                  A port of a Service, with the endpoints that its slices list under the same
+                  port name.
+              description: The ports of the Service.
+          description: A Service and its EndpointSlices. It never leaves its zone.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    BackendServiceList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/BackendService"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    BackendTLSPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - BackendTLSPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: Empty.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Service`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the Service.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the port. By default all ports.
+                description: A Service, or one of its ports.
+              description: Services in the same namespace.
+            validation:
+              type:
+              - object
+              - "null"
+              properties:
+                caCertificateRefs:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      group:
+                        type:
+                        - string
+                        - "null"
+                        description: Empty for the core group.
+                      kind:
+                        type:
+                        - string
+                        - "null"
+                        description: A reference to a certificate defaults to `Secret`.
+                      name:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of the object.
+                      namespace:
+                        type:
+                        - string
+                        - "null"
+                        description: >-
+                          Defaults to the namespace of the referring object. Another one needs a
+                          ReferenceGrant.
+                    description: A reference to a Secret, a ConfigMap or an object with parameters.
+                  description: ConfigMaps with the key `ca.crt`, in the same namespace.
+                wellKnownCACertificates:
+                  type:
+                  - string
+                  - "null"
+                  description: "`System` selects the trust store of the proxy's host instead."
+                hostname:
+                  type:
+                  - string
+                  - "null"
+                  description: The SNI. The certificate must have this name unless `subjectAltNames` is set.
+                subjectAltNames:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      type:
+                        type:
+                        - string
+                        - "null"
+                        description: "`Hostname` or `URI`."
+                      hostname:
+                        type:
+                        - string
+                        - "null"
+                        description: A DNS name or `*.DOMAIN`.
+                      uri:
+                        type:
+                        - string
+                        - "null"
+                        description: For example a SPIFFE ID.
+                    description: A name in a certificate.
+                  description: The certificate must have one of these.
+              description: The requirements for the backend's certificate.
+            options:
+              type:
+              - object
+              - "null"
+              additionalProperties:
+                type: string
+              description: Settings for other implementations. Torii defines none.
+          description: Makes Gateways connect to a Service with TLS.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    BackendTLSPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/BackendTLSPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    CABundle:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - CABundle
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            certificates:
+              type:
+              - string
+              - "null"
+              description: "`ca.crt` in PEM format. Empty if the ConfigMap lacks the key."
+          description: A ConfigMap that is referred to for its CA certificates.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    CABundleList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/CABundle"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     CircuitBreaker:
       type: object
       properties:
@@ -17456,6 +21334,1525 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    GRPCRoute:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - GRPCRoute
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            parentRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `gateway.networking.k8s.io`.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `Gateway`.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to the namespace of the referring object.
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the parent.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Selects the listener with this name.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: Selects the listeners with this port.
+                description: The Gateway or ListenerSet that an object attaches to.
+              description: The Gateways and ListenerSets to attach to.
+            hostnames:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Hostnames or `*.DOMAIN`. By default, those of the listener.
+            rules:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Unique within the route.
+                  matches:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        method:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type:
+                              - string
+                              - "null"
+                              description: "`Exact` (the default) or `RegularExpression`."
+                            service:
+                              type:
+                              - string
+                              - "null"
+                              description: The full name of the service. By default any.
+                            method:
+                              type:
+                              - string
+                              - "null"
+                              description: By default any.
+                          description: By default any service and method.
+                        headers:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              type:
+                                type:
+                                - string
+                                - "null"
+                                description: "`Exact` (the default) or `RegularExpression`."
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: Name of the header or parameter.
+                              value:
+                                type:
+                                - string
+                                - "null"
+                                description: The value, or an RE2 expression that matches all of it.
+                            description: A condition on a header or query parameter.
+                          description: Only the first condition on a header counts.
+                      description: Conditions on a call, all of which must hold.
+                    description: If empty, every call matches.
+                  filters:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        type:
+                          type:
+                          - string
+                          - "null"
+                          description: For example `RequestHeaderModifier`.
+                        requestHeaderModifier:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            set:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Replace existing values.
+                            add:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Append to existing values.
+                            remove:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Names of the headers to remove.
+                          description: Edits the request headers.
+                        responseHeaderModifier:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            set:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Replace existing values.
+                            add:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Append to existing values.
+                            remove:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Names of the headers to remove.
+                          description: Edits the response headers.
+                        requestMirror:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            backendRef:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                group:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Empty for a Service, or `kuma.io`.
+                                kind:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                name:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                namespace:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                port:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: The port of a Service.
+                                weight:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                              description: Where the copies go.
+                            percent:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: From 0 to 100. By default, all requests are copied.
+                            fraction:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                numerator:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: At most the denominator.
+                                denominator:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: Defaults to 100.
+                              description: A finer alternative to `percent`.
+                          description: Sends copies of requests to another backend.
+                        requestRedirect:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            scheme:
+                              type:
+                              - string
+                              - "null"
+                              description: "`http` or `https`. Defaults to that of the request."
+                            hostname:
+                              type:
+                              - string
+                              - "null"
+                              description: Defaults to that of the request.
+                            path:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                replaceFullPath:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The new path.
+                                replacePrefixMatch:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Replaces the matched prefix.
+                              description: Defaults to that of the request.
+                            port:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: >-
+                                Defaults to the port of `scheme` if that is set, and otherwise to the
+                                listener's.
+                            statusCode:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: 301, 302 (the default), 303, 307 or 308.
+                          description: Responds with a redirect.
+                        urlRewrite:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            hostname:
+                              type:
+                              - string
+                              - "null"
+                              description: Replaces the Host header.
+                            path:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                replaceFullPath:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The new path.
+                                replacePrefixMatch:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Replaces the matched prefix.
+                              description: Replaces all or part of the path.
+                          description: Changes the host or path of the forwarded request.
+                        cors:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            allowOrigins:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: "`SCHEME://HOST[:PORT]`, where the host may start with `*`, or `*` for any."
+                            allowCredentials:
+                              type:
+                              - boolean
+                              - "null"
+                              description: Whether requests may carry cookies and other credentials.
+                            allowMethods:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Methods, or `*`.
+                            allowHeaders:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Request headers, or `*`.
+                            exposeHeaders:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Response headers that scripts may read, or `*`.
+                            maxAge:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: Seconds for which a preflight response is cached. Defaults to 5.
+                          description: Answers preflight requests and adds CORS headers.
+                        extensionRef:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            group:
+                              type:
+                              - string
+                              - "null"
+                              description: Empty for the core group.
+                            kind:
+                              type:
+                              - string
+                              - "null"
+                              description: A reference to a certificate defaults to `Secret`.
+                            name:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of the object.
+                            namespace:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                Defaults to the namespace of the referring object. Another one needs a
+                                ReferenceGrant.
+                          description: A filter of another API. Torii defines none.
+                      description: A step in the handling of a request. The field that `type` names is set.
+                    description: Header edits and mirrors.
+                  backendRefs:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        group:
+                          type:
+                          - string
+                          - "null"
+                          description: Empty for a Service, or `kuma.io`.
+                        kind:
+                          type:
+                          - string
+                          - "null"
+                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                        namespace:
+                          type:
+                          - string
+                          - "null"
+                          description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                        port:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: The port of a Service.
+                        weight:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                        filters:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              type:
+                                type:
+                                - string
+                                - "null"
+                                description: For example `RequestHeaderModifier`.
+                              requestHeaderModifier:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  set:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Replace existing values.
+                                  add:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Append to existing values.
+                                  remove:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Names of the headers to remove.
+                                description: Edits the request headers.
+                              responseHeaderModifier:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  set:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Replace existing values.
+                                  add:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Append to existing values.
+                                  remove:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Names of the headers to remove.
+                                description: Edits the response headers.
+                              requestMirror:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  backendRef:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      group:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Empty for a Service, or `kuma.io`.
+                                      kind:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                      name:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                      namespace:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                      port:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: The port of a Service.
+                                      weight:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                                    description: Where the copies go.
+                                  percent:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: From 0 to 100. By default, all requests are copied.
+                                  fraction:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      numerator:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: At most the denominator.
+                                      denominator:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: Defaults to 100.
+                                    description: A finer alternative to `percent`.
+                                description: Sends copies of requests to another backend.
+                              requestRedirect:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  scheme:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: "`http` or `https`. Defaults to that of the request."
+                                  hostname:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Defaults to that of the request.
+                                  path:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      type:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                      replaceFullPath:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: The new path.
+                                      replacePrefixMatch:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Replaces the matched prefix.
+                                    description: Defaults to that of the request.
+                                  port:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: >-
+                                      Defaults to the port of `scheme` if that is set, and otherwise to the
+                                      listener's.
+                                  statusCode:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: 301, 302 (the default), 303, 307 or 308.
+                                description: Responds with a redirect.
+                              urlRewrite:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  hostname:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Replaces the Host header.
+                                  path:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      type:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                      replaceFullPath:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: The new path.
+                                      replacePrefixMatch:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Replaces the matched prefix.
+                                    description: Replaces all or part of the path.
+                                description: Changes the host or path of the forwarded request.
+                              cors:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  allowOrigins:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: "`SCHEME://HOST[:PORT]`, where the host may start with `*`, or `*` for any."
+                                  allowCredentials:
+                                    type:
+                                    - boolean
+                                    - "null"
+                                    description: Whether requests may carry cookies and other credentials.
+                                  allowMethods:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Methods, or `*`.
+                                  allowHeaders:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Request headers, or `*`.
+                                  exposeHeaders:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Response headers that scripts may read, or `*`.
+                                  maxAge:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Seconds for which a preflight response is cached. Defaults to 5.
+                                description: Answers preflight requests and adds CORS headers.
+                              extensionRef:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  group:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Empty for the core group.
+                                  kind:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: A reference to a certificate defaults to `Secret`.
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Name of the object.
+                                  namespace:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: >-
+                                      Defaults to the namespace of the referring object. Another one needs a
+                                      ReferenceGrant.
+                                description: A filter of another API. Torii defines none.
+                            description: A step in the handling of a request. The field that `type` names is set.
+                          description: Apply only to the requests that go to this backend.
+                      description: A backend with filters of its own.
+                    description: Share the calls by weight.
+                  sessionPersistence:
+                    description: Experimental. Torii does not serve a rule that has it.
+                description: Matches, and what happens to the calls that meet any of them.
+              description: At most 16.
+          description: Routes gRPC calls from listeners to backends.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    GRPCRouteList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/GRPCRoute"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    Gateway:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - Gateway
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            gatewayClassName:
+              type:
+              - string
+              - "null"
+              description: Name of the GatewayClass.
+            listeners:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Unique within its Gateway or ListenerSet.
+                  hostname:
+                    type:
+                    - string
+                    - "null"
+                    description: A hostname or `*.DOMAIN`. By default any.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: From 1 to 65535.
+                  protocol:
+                    type:
+                    - string
+                    - "null"
+                    description: "`HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`."
+                  tls:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      mode:
+                        type:
+                        - string
+                        - "null"
+                        description: "`Terminate` (the default) or `Passthrough`."
+                      certificateRefs:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            group:
+                              type:
+                              - string
+                              - "null"
+                              description: Empty for the core group.
+                            kind:
+                              type:
+                              - string
+                              - "null"
+                              description: A reference to a certificate defaults to `Secret`.
+                            name:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of the object.
+                            namespace:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                Defaults to the namespace of the referring object. Another one needs a
+                                ReferenceGrant.
+                          description: A reference to a Secret, a ConfigMap or an object with parameters.
+                        description: Secrets of type `kubernetes.io/tls`.
+                      options:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Settings for other implementations. Torii defines none.
+                    description: Required for `HTTPS` and `TLS`.
+                  allowedRoutes:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      namespaces:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          from:
+                            type:
+                            - string
+                            - "null"
+                            description: "`All`, `Same`, `Selector` or `None`."
+                          selector:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              matchLabels:
+                                type:
+                                - object
+                                - "null"
+                                additionalProperties:
+                                  type: string
+                                description: Labels that must have these values.
+                              matchExpressions:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    key:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: The label.
+                                    operator:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: "`In`, `NotIn`, `Exists` or `DoesNotExist`."
+                                    values:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: string
+                                      description: The values for `In` and `NotIn`.
+                                  description: A condition on one label.
+                                description: Further conditions.
+                            description: Required for `Selector`.
+                        description: Defaults to `Same`.
+                      kinds:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            group:
+                              type:
+                              - string
+                              - "null"
+                              description: Defaults to `gateway.networking.k8s.io`.
+                            kind:
+                              type:
+                              - string
+                              - "null"
+                              description: For example `HTTPRoute`.
+                          description: A kind of route.
+                        description: Defaults to all kinds that the protocol supports.
+                    description: By default, all routes of the same namespace that the protocol supports.
+                description: A port, protocol and hostname that routes attach to.
+              description: From 1 to 64.
+            addresses:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  type:
+                    type:
+                    - string
+                    - "null"
+                    description: "`IPAddress` (the default) or `Hostname`."
+                  value:
+                    type:
+                    - string
+                    - "null"
+                    description: Empty requests any address of the type.
+                description: An address of a Gateway.
+              description: The addresses to request.
+            infrastructure:
+              type:
+              - object
+              - "null"
+              properties:
+                labels:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Added to the Deployment, its pods and the Service.
+                annotations:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: Added to the Deployment, its pods and the Service.
+                parametersRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    group:
+                      type:
+                      - string
+                      - "null"
+                      description: Empty for the core group.
+                    kind:
+                      type:
+                      - string
+                      - "null"
+                      description: A reference to a certificate defaults to `Secret`.
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Name of the object.
+                    namespace:
+                      type:
+                      - string
+                      - "null"
+                      description: >-
+                        Defaults to the namespace of the referring object. Another one needs a
+                        ReferenceGrant.
+                  description: An object with further settings, in the Gateway's namespace.
+              description: Settings of the Deployment and Service.
+            allowedListeners:
+              type:
+              - object
+              - "null"
+              properties:
+                namespaces:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    from:
+                      type:
+                      - string
+                      - "null"
+                      description: "`All`, `Same`, `Selector` or `None`."
+                    selector:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        matchLabels:
+                          type:
+                          - object
+                          - "null"
+                          additionalProperties:
+                            type: string
+                          description: Labels that must have these values.
+                        matchExpressions:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              key:
+                                type:
+                                - string
+                                - "null"
+                                description: The label.
+                              operator:
+                                type:
+                                - string
+                                - "null"
+                                description: "`In`, `NotIn`, `Exists` or `DoesNotExist`."
+                              values:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: string
+                                description: The values for `In` and `NotIn`.
+                            description: A condition on one label.
+                          description: Further conditions.
+                      description: Required for `Selector`.
+                  description: Defaults to `None`.
+              description: The ListenerSets that may attach. By default none may.
+            tls:
+              type:
+              - object
+              - "null"
+              properties:
+                backend:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    clientCertificateRef:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        group:
+                          type:
+                          - string
+                          - "null"
+                          description: Empty for the core group.
+                        kind:
+                          type:
+                          - string
+                          - "null"
+                          description: A reference to a certificate defaults to `Secret`.
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the object.
+                        namespace:
+                          type:
+                          - string
+                          - "null"
+                          description: >-
+                            Defaults to the namespace of the referring object. Another one needs a
+                            ReferenceGrant.
+                      description: The Secret with the certificate that the Gateway presents.
+                  description: Connections to backends.
+                frontend:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    default:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        validation:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            caCertificateRefs:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  group:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Empty for the core group.
+                                  kind:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: A reference to a certificate defaults to `Secret`.
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Name of the object.
+                                  namespace:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: >-
+                                      Defaults to the namespace of the referring object. Another one needs a
+                                      ReferenceGrant.
+                                description: A reference to a Secret, a ConfigMap or an object with parameters.
+                              description: ConfigMaps with the key `ca.crt`.
+                            mode:
+                              type:
+                              - string
+                              - "null"
+                              description: "`AllowValidOnly` (the default) or `AllowInsecureFallback`."
+                          description: If absent, no certificate is requested.
+                      description: Applies to the ports that `perPort` does not list.
+                    perPort:
+                      type:
+                      - array
+                      - "null"
+                      items:
+                        type: object
+                        properties:
+                          port:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: From 1 to 65535.
+                          tls:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              validation:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  caCertificateRefs:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        group:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Empty for the core group.
+                                        kind:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: A reference to a certificate defaults to `Secret`.
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Name of the object.
+                                        namespace:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: >-
+                                            Defaults to the namespace of the referring object. Another one needs a
+                                            ReferenceGrant.
+                                      description: A reference to a Secret, a ConfigMap or an object with parameters.
+                                    description: ConfigMaps with the key `ca.crt`.
+                                  mode:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: "`AllowValidOnly` (the default) or `AllowInsecureFallback`."
+                                description: If absent, no certificate is requested.
+                            description: The settings.
+                        description: The validation of client certificates on one port.
+                      description: Replaces `default` for single ports.
+                  description: Connections from clients.
+              description: Client certificates in both directions.
+          description: A set of listeners, and the proxies that serve them.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    GatewayList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Gateway"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    GatewayClass:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - GatewayClass
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            controllerName:
+              type:
+              - string
+              - "null"
+              description: Torii's is `torii.io/gateway-controller`.
+            parametersRef:
+              type:
+              - object
+              - "null"
+              properties:
+                group:
+                  type:
+                  - string
+                  - "null"
+                  description: Empty for the core group.
+                kind:
+                  type:
+                  - string
+                  - "null"
+                  description: A reference to a certificate defaults to `Secret`.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: Name of the object.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    Defaults to the namespace of the referring object. Another one needs a
+                    ReferenceGrant.
+              description: Settings for all Gateways of the class.
+            description:
+              type:
+              - string
+              - "null"
+              description: Free text.
+          description: Names the controller that serves a class of Gateways.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    GatewayClassList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/GatewayClass"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     GlobalSecret:
       type: object
       properties:
@@ -17518,6 +22915,977 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/GlobalSecret"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    HTTPRoute:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - HTTPRoute
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            parentRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `gateway.networking.k8s.io`.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `Gateway`.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to the namespace of the referring object.
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the parent.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Selects the listener with this name.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: Selects the listeners with this port.
+                description: The Gateway or ListenerSet that an object attaches to.
+              description: The Gateways and ListenerSets to attach to.
+            hostnames:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Hostnames or `*.DOMAIN`. By default, those of the listener.
+            rules:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Unique within the route.
+                  matches:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        path:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            type:
+                              type:
+                              - string
+                              - "null"
+                              description: "`PathPrefix` (the default), `Exact` or `RegularExpression`."
+                            value:
+                              type:
+                              - string
+                              - "null"
+                              description: Defaults to `/`.
+                          description: Defaults to the prefix `/`.
+                        headers:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              type:
+                                type:
+                                - string
+                                - "null"
+                                description: "`Exact` (the default) or `RegularExpression`."
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: Name of the header or parameter.
+                              value:
+                                type:
+                                - string
+                                - "null"
+                                description: The value, or an RE2 expression that matches all of it.
+                            description: A condition on a header or query parameter.
+                          description: Only the first condition on a header counts.
+                        queryParams:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              type:
+                                type:
+                                - string
+                                - "null"
+                                description: "`Exact` (the default) or `RegularExpression`."
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: Name of the header or parameter.
+                              value:
+                                type:
+                                - string
+                                - "null"
+                                description: The value, or an RE2 expression that matches all of it.
+                            description: A condition on a header or query parameter.
+                          description: Only the first condition on a parameter counts.
+                        method:
+                          type:
+                          - string
+                          - "null"
+                          description: For example `GET`.
+                      description: Conditions on a request, all of which must hold.
+                    description: If empty, every request matches.
+                  filters:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        type:
+                          type:
+                          - string
+                          - "null"
+                          description: For example `RequestHeaderModifier`.
+                        requestHeaderModifier:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            set:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Replace existing values.
+                            add:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Append to existing values.
+                            remove:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Names of the headers to remove.
+                          description: Edits the request headers.
+                        responseHeaderModifier:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            set:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Replace existing values.
+                            add:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: object
+                                properties:
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Compared without regard to case.
+                                  value:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Literal text.
+                                description: A header.
+                              description: Append to existing values.
+                            remove:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Names of the headers to remove.
+                          description: Edits the response headers.
+                        requestMirror:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            backendRef:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                group:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Empty for a Service, or `kuma.io`.
+                                kind:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                name:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                namespace:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                port:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: The port of a Service.
+                                weight:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                              description: Where the copies go.
+                            percent:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: From 0 to 100. By default, all requests are copied.
+                            fraction:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                numerator:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: At most the denominator.
+                                denominator:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: Defaults to 100.
+                              description: A finer alternative to `percent`.
+                          description: Sends copies of requests to another backend.
+                        requestRedirect:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            scheme:
+                              type:
+                              - string
+                              - "null"
+                              description: "`http` or `https`. Defaults to that of the request."
+                            hostname:
+                              type:
+                              - string
+                              - "null"
+                              description: Defaults to that of the request.
+                            path:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                replaceFullPath:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The new path.
+                                replacePrefixMatch:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Replaces the matched prefix.
+                              description: Defaults to that of the request.
+                            port:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: >-
+                                Defaults to the port of `scheme` if that is set, and otherwise to the
+                                listener's.
+                            statusCode:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: 301, 302 (the default), 303, 307 or 308.
+                          description: Responds with a redirect.
+                        urlRewrite:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            hostname:
+                              type:
+                              - string
+                              - "null"
+                              description: Replaces the Host header.
+                            path:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                type:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                replaceFullPath:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: The new path.
+                                replacePrefixMatch:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Replaces the matched prefix.
+                              description: Replaces all or part of the path.
+                          description: Changes the host or path of the forwarded request.
+                        cors:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            allowOrigins:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: "`SCHEME://HOST[:PORT]`, where the host may start with `*`, or `*` for any."
+                            allowCredentials:
+                              type:
+                              - boolean
+                              - "null"
+                              description: Whether requests may carry cookies and other credentials.
+                            allowMethods:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Methods, or `*`.
+                            allowHeaders:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Request headers, or `*`.
+                            exposeHeaders:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Response headers that scripts may read, or `*`.
+                            maxAge:
+                              type:
+                              - integer
+                              - "null"
+                              minimum: 0
+                              description: Seconds for which a preflight response is cached. Defaults to 5.
+                          description: Answers preflight requests and adds CORS headers.
+                        extensionRef:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            group:
+                              type:
+                              - string
+                              - "null"
+                              description: Empty for the core group.
+                            kind:
+                              type:
+                              - string
+                              - "null"
+                              description: A reference to a certificate defaults to `Secret`.
+                            name:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of the object.
+                            namespace:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                Defaults to the namespace of the referring object. Another one needs a
+                                ReferenceGrant.
+                          description: A filter of another API. Torii defines none.
+                      description: A step in the handling of a request. The field that `type` names is set.
+                    description: Apply to all backends.
+                  backendRefs:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        group:
+                          type:
+                          - string
+                          - "null"
+                          description: Empty for a Service, or `kuma.io`.
+                        kind:
+                          type:
+                          - string
+                          - "null"
+                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                        namespace:
+                          type:
+                          - string
+                          - "null"
+                          description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                        port:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: The port of a Service.
+                        weight:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                        filters:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: object
+                            properties:
+                              type:
+                                type:
+                                - string
+                                - "null"
+                                description: For example `RequestHeaderModifier`.
+                              requestHeaderModifier:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  set:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Replace existing values.
+                                  add:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Append to existing values.
+                                  remove:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Names of the headers to remove.
+                                description: Edits the request headers.
+                              responseHeaderModifier:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  set:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Replace existing values.
+                                  add:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: object
+                                      properties:
+                                        name:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Compared without regard to case.
+                                        value:
+                                          type:
+                                          - string
+                                          - "null"
+                                          description: Literal text.
+                                      description: A header.
+                                    description: Append to existing values.
+                                  remove:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Names of the headers to remove.
+                                description: Edits the response headers.
+                              requestMirror:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  backendRef:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      group:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Empty for a Service, or `kuma.io`.
+                                      kind:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                      name:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                      namespace:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                      port:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: The port of a Service.
+                                      weight:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                                    description: Where the copies go.
+                                  percent:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: From 0 to 100. By default, all requests are copied.
+                                  fraction:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      numerator:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: At most the denominator.
+                                      denominator:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: Defaults to 100.
+                                    description: A finer alternative to `percent`.
+                                description: Sends copies of requests to another backend.
+                              requestRedirect:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  scheme:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: "`http` or `https`. Defaults to that of the request."
+                                  hostname:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Defaults to that of the request.
+                                  path:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      type:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                      replaceFullPath:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: The new path.
+                                      replacePrefixMatch:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Replaces the matched prefix.
+                                    description: Defaults to that of the request.
+                                  port:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: >-
+                                      Defaults to the port of `scheme` if that is set, and otherwise to the
+                                      listener's.
+                                  statusCode:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: 301, 302 (the default), 303, 307 or 308.
+                                description: Responds with a redirect.
+                              urlRewrite:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  hostname:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Replaces the Host header.
+                                  path:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      type:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                      replaceFullPath:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: The new path.
+                                      replacePrefixMatch:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Replaces the matched prefix.
+                                    description: Replaces all or part of the path.
+                                description: Changes the host or path of the forwarded request.
+                              cors:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  allowOrigins:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: "`SCHEME://HOST[:PORT]`, where the host may start with `*`, or `*` for any."
+                                  allowCredentials:
+                                    type:
+                                    - boolean
+                                    - "null"
+                                    description: Whether requests may carry cookies and other credentials.
+                                  allowMethods:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Methods, or `*`.
+                                  allowHeaders:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Request headers, or `*`.
+                                  exposeHeaders:
+                                    type:
+                                    - array
+                                    - "null"
+                                    items:
+                                      type: string
+                                    description: Response headers that scripts may read, or `*`.
+                                  maxAge:
+                                    type:
+                                    - integer
+                                    - "null"
+                                    minimum: 0
+                                    description: Seconds for which a preflight response is cached. Defaults to 5.
+                                description: Answers preflight requests and adds CORS headers.
+                              extensionRef:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  group:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Empty for the core group.
+                                  kind:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: A reference to a certificate defaults to `Secret`.
+                                  name:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: Name of the object.
+                                  namespace:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: >-
+                                      Defaults to the namespace of the referring object. Another one needs a
+                                      ReferenceGrant.
+                                description: A filter of another API. Torii defines none.
+                            description: A step in the handling of a request. The field that `type` names is set.
+                          description: Apply only to the requests that go to this backend.
+                      description: A backend with filters of its own.
+                    description: Share the requests by weight.
+                  timeouts:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      request:
+                        type:
+                        - string
+                        - "null"
+                        description: From the request to the end of the response, including retries.
+                      backendRequest:
+                        type:
+                        - string
+                        - "null"
+                        description: The same for each attempt.
+                    description: Replace those of policies.
+                  retry:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      codes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: integer
+                          minimum: 0
+                        description: Response statuses to retry, besides connection errors.
+                      attempts:
+                        type:
+                        - integer
+                        - "null"
+                        minimum: 0
+                        description: Maximum number of retries. Defaults to 1.
+                      backoff:
+                        type:
+                        - string
+                        - "null"
+                        description: Minimum time between attempts, such as `100ms`.
+                    description: Replaces that of policies. Standard since Gateway API 1.7.
+                  sessionPersistence:
+                    description: Experimental. Torii does not serve a rule that has it.
+                description: Matches, and what happens to the requests that meet any of them.
+              description: Defaults to one rule that matches every request and has no backends.
+          description: Routes HTTP requests from listeners to backends.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    HTTPRouteList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/HTTPRoute"
           description: The items of this page.
         next:
           type:
@@ -17894,6 +24262,83 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    KubernetesNamespace:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - KubernetesNamespace
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            labels:
+              type:
+              - object
+              - "null"
+              additionalProperties:
+                type: string
+              description: Its labels, which `allowedRoutes` and `allowedListeners` select.
+          description: >-
+            A Namespace. One that is not stored has only the label
+            `kubernetes.io/metadata.name`.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    KubernetesNamespaceList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/KubernetesNamespace"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     KubernetesService:
       type: object
       properties:
@@ -18036,6 +24481,265 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/KubernetesService"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    ListenerSet:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - ListenerSet
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            parentRef:
+              type:
+              - object
+              - "null"
+              properties:
+                group:
+                  type:
+                  - string
+                  - "null"
+                  description: Defaults to `gateway.networking.k8s.io`.
+                kind:
+                  type:
+                  - string
+                  - "null"
+                  description: Defaults to `Gateway`.
+                namespace:
+                  type:
+                  - string
+                  - "null"
+                  description: Defaults to the namespace of the referring object.
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: Name of the parent.
+                sectionName:
+                  type:
+                  - string
+                  - "null"
+                  description: Selects the listener with this name.
+                port:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Selects the listeners with this port.
+              description: The Gateway.
+            listeners:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Unique within its Gateway or ListenerSet.
+                  hostname:
+                    type:
+                    - string
+                    - "null"
+                    description: A hostname or `*.DOMAIN`. By default any.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: From 1 to 65535.
+                  protocol:
+                    type:
+                    - string
+                    - "null"
+                    description: "`HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`."
+                  tls:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      mode:
+                        type:
+                        - string
+                        - "null"
+                        description: "`Terminate` (the default) or `Passthrough`."
+                      certificateRefs:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            group:
+                              type:
+                              - string
+                              - "null"
+                              description: Empty for the core group.
+                            kind:
+                              type:
+                              - string
+                              - "null"
+                              description: A reference to a certificate defaults to `Secret`.
+                            name:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of the object.
+                            namespace:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                Defaults to the namespace of the referring object. Another one needs a
+                                ReferenceGrant.
+                          description: A reference to a Secret, a ConfigMap or an object with parameters.
+                        description: Secrets of type `kubernetes.io/tls`.
+                      options:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: Settings for other implementations. Torii defines none.
+                    description: Required for `HTTPS` and `TLS`.
+                  allowedRoutes:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      namespaces:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          from:
+                            type:
+                            - string
+                            - "null"
+                            description: "`All`, `Same`, `Selector` or `None`."
+                          selector:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              matchLabels:
+                                type:
+                                - object
+                                - "null"
+                                additionalProperties:
+                                  type: string
+                                description: Labels that must have these values.
+                              matchExpressions:
+                                type:
+                                - array
+                                - "null"
+                                items:
+                                  type: object
+                                  properties:
+                                    key:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: The label.
+                                    operator:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: "`In`, `NotIn`, `Exists` or `DoesNotExist`."
+                                    values:
+                                      type:
+                                      - array
+                                      - "null"
+                                      items:
+                                        type: string
+                                      description: The values for `In` and `NotIn`.
+                                  description: A condition on one label.
+                                description: Further conditions.
+                            description: Required for `Selector`.
+                        description: Defaults to `Same`.
+                      kinds:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            group:
+                              type:
+                              - string
+                              - "null"
+                              description: Defaults to `gateway.networking.k8s.io`.
+                            kind:
+                              type:
+                              - string
+                              - "null"
+                              description: For example `HTTPRoute`.
+                          description: A kind of route.
+                        description: Defaults to all kinds that the protocol supports.
+                    description: By default, all routes of the same namespace that the protocol supports.
+                description: A port, protocol and hostname that routes attach to.
+              description: From 1 to 64.
+          description: Listeners that are added to a Gateway.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    ListenerSetList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/ListenerSet"
           description: The items of this page.
         next:
           type:
@@ -28623,6 +35327,122 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    ReferenceGrant:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - ReferenceGrant
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            from:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: For example `gateway.networking.k8s.io`.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: For example `HTTPRoute`.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: Their namespace.
+                description: All objects of one kind in one namespace.
+              description: The objects that may refer.
+            to:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: Empty for the core group.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: For example `Service`.
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: By default all objects of the kind.
+                description: Objects in the ReferenceGrant's namespace.
+              description: The objects that they may refer to.
+          description: Allows objects in other namespaces to refer to objects in its own.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    ReferenceGrantList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReferenceGrant"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     Retry:
       type: object
       properties:
@@ -28944,6 +35764,417 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Secret"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    TCPRoute:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - TCPRoute
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            parentRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `gateway.networking.k8s.io`.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `Gateway`.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to the namespace of the referring object.
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the parent.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Selects the listener with this name.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: Selects the listeners with this port.
+                description: The Gateway or ListenerSet that an object attaches to.
+              description: The Gateways and ListenerSets to attach to.
+            rules:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Unique within the route.
+                  backendRefs:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        group:
+                          type:
+                          - string
+                          - "null"
+                          description: Empty for a Service, or `kuma.io`.
+                        kind:
+                          type:
+                          - string
+                          - "null"
+                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                        namespace:
+                          type:
+                          - string
+                          - "null"
+                          description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                        port:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: The port of a Service.
+                        weight:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                      description: A Service or a mesh service, and its share of the traffic.
+                    description: Share the connections or sessions by weight.
+                description: The backends of a route without matches.
+              description: Exactly one.
+          description: Routes TCP connections.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    TCPRouteList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/TCPRoute"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    TLSRoute:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - TLSRoute
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            parentRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `gateway.networking.k8s.io`.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `Gateway`.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to the namespace of the referring object.
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the parent.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Selects the listener with this name.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: Selects the listeners with this port.
+                description: The Gateway or ListenerSet that an object attaches to.
+              description: The Gateways and ListenerSets to attach to.
+            hostnames:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Server names or `*.DOMAIN`.
+            rules:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Unique within the route.
+                  backendRefs:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        group:
+                          type:
+                          - string
+                          - "null"
+                          description: Empty for a Service, or `kuma.io`.
+                        kind:
+                          type:
+                          - string
+                          - "null"
+                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                        namespace:
+                          type:
+                          - string
+                          - "null"
+                          description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                        port:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: The port of a Service.
+                        weight:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                      description: A Service or a mesh service, and its share of the traffic.
+                    description: Share the connections or sessions by weight.
+                description: The backends of a route without matches.
+              description: Exactly one.
+          description: Routes TLS connections by their server name.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    TLSRouteList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/TLSRoute"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    TLSSecret:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - TLSSecret
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            certificate:
+              type:
+              - string
+              - "null"
+              description: "`tls.crt`: the chain in PEM format."
+            key:
+              type:
+              - string
+              - "null"
+              description: "`tls.key`: the private key in PEM format."
+          description: A Secret of type `kubernetes.io/tls`.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    TLSSecretList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/TLSSecret"
           description: The items of this page.
         next:
           type:
@@ -29825,6 +37056,169 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    UDPRoute:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - UDPRoute
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            parentRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `gateway.networking.k8s.io`.
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `Gateway`.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to the namespace of the referring object.
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the parent.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Selects the listener with this name.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: Selects the listeners with this port.
+                description: The Gateway or ListenerSet that an object attaches to.
+              description: The Gateways and ListenerSets to attach to.
+            rules:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Unique within the route.
+                  backendRefs:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        group:
+                          type:
+                          - string
+                          - "null"
+                          description: Empty for a Service, or `kuma.io`.
+                        kind:
+                          type:
+                          - string
+                          - "null"
+                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                        namespace:
+                          type:
+                          - string
+                          - "null"
+                          description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                        port:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: The port of a Service.
+                        weight:
+                          type:
+                          - integer
+                          - "null"
+                          minimum: 0
+                          description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                      description: A Service or a mesh service, and its share of the traffic.
+                    description: Share the connections or sessions by weight.
+                description: The backends of a route without matches.
+              description: Exactly one.
+          description: Routes UDP sessions.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    UDPRouteList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/UDPRoute"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     VirtualOutbound:
       type: object
       properties:
@@ -30442,14 +37836,23 @@ components:
       additionalProperties: false
     Resource:
       oneOf:
+      - $ref: "#/components/schemas/BackendService"
+      - $ref: "#/components/schemas/BackendTLSPolicy"
+      - $ref: "#/components/schemas/CABundle"
       - $ref: "#/components/schemas/CircuitBreaker"
       - $ref: "#/components/schemas/Dataplane"
       - $ref: "#/components/schemas/ExternalService"
       - $ref: "#/components/schemas/FaultInjection"
+      - $ref: "#/components/schemas/GRPCRoute"
+      - $ref: "#/components/schemas/Gateway"
+      - $ref: "#/components/schemas/GatewayClass"
       - $ref: "#/components/schemas/GlobalSecret"
+      - $ref: "#/components/schemas/HTTPRoute"
       - $ref: "#/components/schemas/HealthCheck"
       - $ref: "#/components/schemas/HostnameGenerator"
+      - $ref: "#/components/schemas/KubernetesNamespace"
       - $ref: "#/components/schemas/KubernetesService"
+      - $ref: "#/components/schemas/ListenerSet"
       - $ref: "#/components/schemas/Mesh"
       - $ref: "#/components/schemas/MeshAccessLog"
       - $ref: "#/components/schemas/MeshCircuitBreaker"
@@ -30478,13 +37881,18 @@ components:
       - $ref: "#/components/schemas/MeshZoneAddress"
       - $ref: "#/components/schemas/ProxyTemplate"
       - $ref: "#/components/schemas/RateLimit"
+      - $ref: "#/components/schemas/ReferenceGrant"
       - $ref: "#/components/schemas/Retry"
       - $ref: "#/components/schemas/Secret"
+      - $ref: "#/components/schemas/TCPRoute"
+      - $ref: "#/components/schemas/TLSRoute"
+      - $ref: "#/components/schemas/TLSSecret"
       - $ref: "#/components/schemas/Timeout"
       - $ref: "#/components/schemas/TrafficLog"
       - $ref: "#/components/schemas/TrafficPermission"
       - $ref: "#/components/schemas/TrafficRoute"
       - $ref: "#/components/schemas/TrafficTrace"
+      - $ref: "#/components/schemas/UDPRoute"
       - $ref: "#/components/schemas/VirtualOutbound"
       - $ref: "#/components/schemas/Workload"
       - $ref: "#/components/schemas/Zone"

@@ -12,6 +12,7 @@ mod ca_state;
 mod cluster;
 pub mod config;
 mod dial;
+mod gateway_api;
 pub mod init;
 pub mod members;
 mod metrics;

@@ -12,6 +12,7 @@ use tonic::service::Routes;
 
 use torii_auth::tls::{ReloadableCert, ReloadableTrustStore, TlsError};
 use torii_proto::torii::status::v1::status_peer_server::StatusPeerServer;
+use torii_proto::torii::traffic::v1::traffic_peer_server::TrafficPeerServer;
 use torii_runtime::{
     BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
@@ -62,6 +63,7 @@ pub(crate) fn peer_router(store: &Store, members: &Members, queries: &ZoneQueryR
     let services = Routes::new(store.peer_service())
         .add_service(members.service())
         .add_service(StatusPeerServer::new(queries.shared.clone()))
+        .add_service(TrafficPeerServer::new(queries.shared.traffic.clone()))
         .add_service(queries.service())
         .prepare()
         .into_axum_router();

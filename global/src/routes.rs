@@ -23,6 +23,7 @@ use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_q
 use torii_api_types::status as document;
 use torii_api_types::status::{PropagationStatus, SecretPlacement, Status};
 use torii_auth::rbac::Action;
+use torii_kds::scope::GLOBAL_OBJECT_SUFFIX;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
 use torii_resource::meta::label;
@@ -34,6 +35,7 @@ use utoipa_axum::routes;
 use crate::ca_rotation;
 use crate::ca_state;
 use crate::cluster::cluster_id;
+use crate::gateway_api::SummedStatus;
 use crate::members;
 use crate::restore;
 use crate::status::gossip::SharedStatus;
@@ -52,6 +54,7 @@ pub(crate) struct GlobalRouteState {
     pub(crate) node: String,
     pub(crate) store: Store,
     pub(crate) shared: SharedStatus,
+    pub(crate) gateway_api: SummedStatus,
     pub(crate) warnings: Vec<String>,
     /// The CA certificate (PEM) that the node started with.
     pub(crate) initial_ca_pem: String,
@@ -74,6 +77,7 @@ pub(crate) fn global_routes() -> Routes {
         .merge(restore::routes())
         .merge(members::routes())
         .merge(inspect::routes())
+        .merge(torii_api::gateway_api_status::routes())
         .merge(proxy_query::routes())
         .merge(crate::zone_query::routes())
         .merge(ca_rotation::routes())
@@ -340,6 +344,11 @@ impl GlobalRouteState {
         let mut zones = self.zones();
         for problem in zones.iter_mut().flat_map(|zone| &mut zone.problems) {
             name_remote_ingress(problem, &view);
+            // Only Gateway API objects have no mesh and can have this suffix.
+            let name = problem.resource.strip_suffix(GLOBAL_OBJECT_SUFFIX);
+            if let Some(name) = name.filter(|_| problem.mesh.is_empty()) {
+                problem.resource = name.to_owned();
+            }
         }
         // A resource that a zone has yet to store is not late.
         let stored_everywhere = zones.iter().map(|zone| (zone.epoch, zone.revision)).min();
@@ -361,7 +370,10 @@ impl GlobalRouteState {
                 .into_iter()
                 .map(blocked_problem),
         );
+        let (gateways, object_problems) = self.gateway_api.report();
+        problems.extend(object_problems);
         Status {
+            gateways,
             role: "global".to_owned(),
             name: self.node.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -12,6 +12,7 @@ use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
 use torii_auth::local_ca;
 use torii_auth::tls::TlsError;
+use torii_console::WebConsole;
 use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
 use torii_runtime::{
@@ -228,7 +229,10 @@ pub async fn run(
     let zones = kds_server_state(&config, &queries, &keys, &server_info, &shutdown);
     let resync = zones::resync(store.clone(), zones.registry.clone());
     tasks.spawn_loop("zone resync", resync);
+    let gateway_api = crate::gateway_api::SummedStatus::new(store.clone(), shared.clone());
+    tasks.spawn_loop("Gateway API status", gateway_api.clone().run());
     let route_state = Arc::new(GlobalRouteState {
+        gateway_api,
         node,
         store: store.clone(),
         shared: shared.clone(),
@@ -241,11 +245,13 @@ pub async fn run(
     let api = Api::new(store.clone(), Mode::Global, keys, server_info)
         .with_admission_hooks(Arc::new(hooks))
         .with_key_users(Arc::new(queries.clone()))
+        .with_traffic(shared.traffic.all.clone())
         .with_stop(shutdown.token());
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
         let routes = routes::global_routes()
             .with_extension(Arc::clone(&route_state))
+            .with_extension(route_state.gateway_api.published())
             .with_extension(insights);
         let routes = routes
             .with_extension(members.clone())
@@ -253,11 +259,17 @@ pub async fn run(
             .with_extension(shared.clone());
         routes.with_extension(ProxyQueries::new(queries.clone()))
     };
+    let console = WebConsole::new(Mode::Global)
+        .watching(shared.subscribe())
+        .watching(store.members());
     let routers = GlobalRouters {
         peers: ports::peer_router(&store, &members, &queries),
         kds: zones::router(&zones),
-        http: router_with(api.clone().without_tls(), global_routes()),
-        api: ca_rotation::with_digest_header(router_with(api, global_routes()), &trust),
+        http: console.serve_with(router_with(api.clone().without_tls(), global_routes())),
+        api: console.serve_with(ca_rotation::with_digest_header(
+            router_with(api, global_routes()),
+            &trust,
+        )),
         diagnostics: diagnostics::router(readiness, {
             let state = Arc::clone(&route_state);
             telemetry.with_collector(move || state.record_metrics())

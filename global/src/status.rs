@@ -7,4 +7,5 @@ pub(crate) mod out_of_scope;
 pub(crate) mod peer_watch;
 pub(crate) mod propagation;
 pub(crate) mod raft;
+pub(crate) mod traffic;
 mod zone_document;

@@ -34,3 +34,10 @@ pub mod status {
         include!(concat!(env!("OUT_DIR"), "/torii.status.v1.rs"));
     }
 }
+
+/// `torii.traffic.v1`
+pub mod traffic {
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/torii.traffic.v1.rs"));
+    }
+}

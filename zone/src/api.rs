@@ -5,4 +5,5 @@ pub(crate) mod config_dump;
 mod envoy_admin;
 pub(crate) mod explain;
 pub(crate) mod proxy_query;
+mod route_list;
 pub(crate) mod routes;

@@ -133,6 +133,10 @@ pub struct ZoneFlags {
     /// Each additional proxy adds 0.5% [default: 10s]
     #[arg(long, env = "TORII_ZONE_LOAD_REPORT_INTERVAL", value_name = "DURATION")]
     pub load_report_interval: Option<DurationArg>,
+    /// Maximum number of combinations of gateway, listener, route and backend whose requests are
+    /// counted apart. Further ones are counted as route `(other)` [default: 5000]
+    #[arg(long, env = "TORII_ZONE_MAX_TRAFFIC_SERIES", value_name = "COUNT")]
+    pub max_traffic_series: Option<u16>,
     /// Has no effect. Gateways with many hosts always get one route configuration per host
     #[arg(
         long,
@@ -199,6 +203,8 @@ pub struct ZoneConfig {
     pub name_only_dataplane_tokens: bool,
     /// Interval of Envoy's load reports when one proxy is connected.
     pub load_report_interval: Duration,
+    /// Maximum number of series of the traffic counters.
+    pub max_traffic_series: u16,
     /// Whether the obsolete `scoped-routes` setting is present, which is logged at startup.
     pub sets_scoped_routes: bool,
     /// CIDRs from which VIPs are allocated.
@@ -341,6 +347,10 @@ impl ZoneFlags {
             ))
             .filter(|interval| *interval >= Duration::from_secs(1))
             .ok_or(ZoneConfigError::ShortLoadReportInterval)?,
+            max_traffic_series: self
+                .max_traffic_series
+                .or(file.max_traffic_series)
+                .unwrap_or(5000),
             sets_scoped_routes: self.scoped_routes.or(file.scoped_routes).is_some(),
             vip_cidrs,
             kubernetes: self.kubernetes.and_then(|address| address.parse().ok()),

@@ -34,6 +34,7 @@ use crate::cross_zone::ingress::AdvertisedServices;
 use crate::cross_zone::tunnel::TunnelIdentity;
 use crate::engine::problems::{ConfigErrors, ProblemSources};
 use crate::engine::snapshot_cache::SnapshotCache;
+use crate::gateway_api::ResolvedStatuses;
 use crate::health::endpoint_health::EndpointHealthTracker;
 use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
@@ -88,6 +89,8 @@ pub(crate) struct Engine {
     idle_checkpoint: Option<IdleCheckpoint>,
     progress: watch::Sender<EngineProgress>,
     status: watch::Sender<Arc<EngineStatus>>,
+    /// `None` until the store is loaded.
+    resolved_statuses: watch::Sender<Option<ResolvedStatuses>>,
 }
 
 impl Engine {
@@ -102,6 +105,7 @@ impl Engine {
         let (requests_tx, requests) = mpsc::unbounded_channel();
         let (progress, progress_rx) = watch::channel(EngineProgress::default());
         let (status, status_rx) = watch::channel(Arc::default());
+        let (resolved_statuses, resolved_statuses_rx) = watch::channel(None);
         let engine = Self {
             store,
             snapshots,
@@ -118,11 +122,13 @@ impl Engine {
             idle_checkpoint: None,
             progress,
             status,
+            resolved_statuses,
         };
         let handle = EngineHandle {
             requests: requests_tx,
             progress: progress_rx,
             status: status_rx,
+            resolved_statuses: resolved_statuses_rx,
         };
         (engine, handle)
     }
@@ -302,6 +308,14 @@ impl Engine {
             }
             EngineRequest::RefreshProblems => self.refresh_problems(false),
             EngineRequest::Query(query) => query.run(&self.index),
+            EngineRequest::Gateway(id, reply) => {
+                let group = self.index.view(&id).map(|view| {
+                    let rendered = self.groups.current_gateway(&view.group).cloned();
+                    (view.group, rendered)
+                });
+                // The caller may have been cancelled.
+                let _ = reply.send(group);
+            }
         }
         None
     }
@@ -361,6 +375,7 @@ impl Engine {
 
     async fn render(&mut self, proxies: BTreeSet<ProxyId>, progress: EngineProgress) {
         self.render_and_publish(proxies, &progress).await;
+        self.publish_resolved_statuses(progress.local_revision);
         self.progress.send_if_modified(|previous| {
             let changed = *previous != progress;
             *previous = progress;
@@ -393,7 +408,7 @@ impl Engine {
         // revision's problems.
         let errors_changed = self.record_results(&results) || errors_cleared;
         self.refresh_problems(errors_changed);
-        self.publish(results, revision);
+        self.publish(results, revision, progress.local_revision);
     }
 
     /// Renders connected proxies. Those whose Mesh is missing keep their last configuration,
@@ -458,7 +473,7 @@ impl Engine {
         results
     }
 
-    fn publish(&self, results: Vec<RenderedProxy>, revision: Revision) {
+    fn publish(&self, results: Vec<RenderedProxy>, revision: Revision, local_revision: Revision) {
         for RenderedProxy {
             id,
             rendered,
@@ -468,6 +483,7 @@ impl Engine {
         {
             let desired = DesiredConfig {
                 revision,
+                local_revision,
                 snapshot: Arc::new(rendered.resources),
             };
             self.snapshots.publish(&id, desired, renderer);

@@ -13,6 +13,7 @@ mod kuma_admin;
 mod query_stream;
 mod standby_fallback;
 mod status_stream;
+mod traffic_stream;
 mod zone_to_global;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -165,12 +166,14 @@ pub(crate) struct KdsClient {
     pub(crate) store: Store,
     pub(crate) engine: engine::EngineHandle,
     pub(crate) inventory: ProxyInventory,
+    pub(crate) gateway_api: crate::gateway_api::GatewayApiStatus,
     /// Handles queries forwarded by the global.
     pub(crate) queries: ProxyQueryHandler,
     /// Tokens that prove to the global that this zone runs proxies of a mesh.
     pub(crate) attestation_tokens: AttestationTokens,
     /// Proxies rejected for a duplicate name.
     pub(crate) name_conflicts: NameConflicts,
+    pub(crate) traffic: crate::traffic::TrafficCounters,
     pub(crate) server_info: Arc<ServerInfo>,
     /// Identifies this process, so that the global can detect two zones with the same name.
     pub(crate) instance: Arc<ZoneInstanceId>,
@@ -256,6 +259,7 @@ impl KdsClient {
             .await
         };
         let reporting = retry(|| status_stream::run(self, channel.clone()));
+        let reporting_traffic = retry(|| traffic_stream::run(self, channel.clone()));
         let attesting = retry(|| attestation::run(self, channel.clone()));
         let serving_queries = async {
             // Do not serve queries until the global has passed the fencing checks.
@@ -266,6 +270,7 @@ impl KdsClient {
             disconnect = global_to_zone::run(self, address, channel.clone()) => disconnect,
             never = upload => match never {},
             never = reporting => match never {},
+            never = reporting_traffic => match never {},
             never = attesting => match never {},
             never = serving_queries => match never {},
         }

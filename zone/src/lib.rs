@@ -12,6 +12,7 @@ mod engine;
 mod failover;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
+mod gateway_api;
 mod health;
 mod kds_client;
 mod metrics;
@@ -23,6 +24,7 @@ mod start;
 mod storage;
 #[cfg(test)]
 mod testing;
+mod traffic;
 
 pub use api::routes::openapi;
 pub use cross_zone::vip_cidr::ZoneVipCidrError;

@@ -15,6 +15,7 @@ use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
 use torii_auth::token::{self, TokenFileError};
+use torii_console::WebConsole;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryServiceServer;
 use torii_proto::envoy::service::load_stats::v3::load_reporting_service_server::LoadReportingServiceServer;
@@ -40,6 +41,7 @@ use crate::engine::last_known_good::LastKnownGood;
 use crate::engine::resolver;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::failover::replication::ReplicationTracker;
+use crate::gateway_api::GatewayApiStatus;
 use crate::health::endpoint_health::{EndpointHealthTracker, LrsService};
 use crate::health::hds::HdsService;
 use crate::kds_client::{KdsClient, KdsClientStatus};
@@ -60,6 +62,7 @@ use crate::reconcilers::vips::ZoneVipReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::local_state::{self, LocalStateError};
 use crate::storage::replica;
+use crate::traffic::{ProxyTrafficService, TrafficCounters};
 
 /// Time allowed for all tasks to finish on shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -106,6 +109,8 @@ pub async fn run(
     let config = Arc::new(config);
     let telemetry = Metrics::install(&[("role", "zone"), ("zone", &config.name)])?;
     metrics::describe();
+    // The engine sets this gauge only when the problems change.
+    metrics::set_unhealthy_endpoints(0);
 
     // Bind first, so that a port conflict is reported before anything else happens.
     let ports = ZonePorts::bind(&config).await?;
@@ -163,17 +168,25 @@ pub async fn run(
             routes::zone_routes().with_extension(ProxyQueries::new(route_state.queries.clone()));
         routes
             .with_extension(Arc::clone(&route_state))
+            .with_extension(route_state.gateway_api.published())
             .with_extension(insight_source)
     };
     let api = components.api(&shutdown);
     let plain = api.clone().without_tls();
+    let console = WebConsole::new((*api.mode).clone())
+        .watching(route_state.inventory.changes())
+        .watching(route_state.queries.engine.status())
+        .watching(route_state.kds_status.subscribe());
     let routers = ZoneRouters {
         dataplane: components.dataplane_router(identity, &shutdown),
-        http: router_with(plain, zone_routes()),
-        api: router_with(api, zone_routes()),
+        http: console.serve_with(router_with(plain, zone_routes())),
+        api: console.serve_with(router_with(api, zone_routes())),
         diagnostics: diagnostics::router(readiness, {
             let state = Arc::clone(&route_state);
-            telemetry.with_collector(move || state.record_metrics())
+            let traffic = components.kds_client.traffic.clone();
+            telemetry
+                .with_collector(move || state.record_metrics())
+                .with_text(move |text| traffic.write_metrics(text))
         }),
     };
     ports.serve(&tasks, &tls, routers);
@@ -270,6 +283,10 @@ impl Components {
             certificates,
         );
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
+        let (proxies, snapshot_cache) = (status_table.clone(), snapshots.clone());
+        let gateway_api =
+            GatewayApiStatus::new(store.clone(), handle.clone(), snapshot_cache, proxies);
+        tasks.spawn_loop("Gateway API status", gateway_api.clone().run());
         let server_info = Arc::new(ServerInfo::for_current_process(&config.name));
         let queries = ProxyQueryHandler {
             zone: config.name.as_str().into(),
@@ -284,14 +301,18 @@ impl Components {
             standby_since: replica::inherited_since(&store.view()),
             ..KdsClientStatus::default()
         };
+        let traffic = TrafficCounters::new(&config.name, config.max_traffic_series.into());
+        tasks.spawn_loop("traffic counters", traffic.clone().run());
         let kds_client = KdsClient {
             config: Arc::clone(config),
             store: store.clone(),
             engine: handle,
             inventory,
+            gateway_api,
             queries,
             attestation_tokens: AttestationTokens::default(),
             name_conflicts: NameConflicts::default(),
+            traffic,
             instance: Arc::new(ZoneInstanceId {
                 instance: server_info.instance_id.clone(),
                 data_dir_id: identity.fingerprint.clone(),
@@ -346,6 +367,7 @@ impl Components {
             queries: kds_client.queries,
             store: kds_client.store,
             inventory: kds_client.inventory,
+            gateway_api: kds_client.gateway_api,
             kds_status: kds_client.status,
             name_conflicts: kds_client.name_conflicts,
             reconnect: kds_client.reconnect,
@@ -370,10 +392,11 @@ impl Components {
         .with_admission_hooks(Arc::new(LastKnownGood))
         .with_key_users(Arc::new(kds_client.queries.clone()))
         .with_stop(shutdown.token())
+        .with_traffic(kds_client.traffic.reports.clone())
         .with_replication_barrier(Arc::new(kds_client.replication.clone()))
     }
 
-    /// Returns the router of the data plane port: bootstrap, ADS, LRS, HDS and admin streams.
+    /// Returns the router of the data plane port: bootstrap, ADS, LRS, HDS and the agents' streams.
     fn dataplane_router(&self, identity: ZoneIdentity, shutdown: &Shutdown) -> Router {
         let kds_client = self.kds_client.clone();
         let never_synced = !replica::has_synced(&kds_client.store.view());
@@ -430,6 +453,8 @@ impl Components {
         let streams = Routes::new(ads.into_service());
         let streams = streams.add_service(LoadReportingServiceServer::new(lrs));
         let streams = streams.add_service(HealthDiscoveryServiceServer::new(hds));
+        let traffic = ProxyTrafficService::server(admission.clone(), kds_client.traffic);
+        let streams = streams.add_service(traffic);
         let admin_streams = kds_client.queries.admin_streams;
         let admin = AdminStreamService::server(admission.clone(), admin_streams);
         let streams = streams.add_service(admin).prepare().into_axum_router();

@@ -260,7 +260,11 @@ pub(crate) fn service_token(service: &str) -> String {
 
 /// Issues a one-hour token for the proxies of a service in one zone.
 pub(crate) fn zone_service_token(service: &str, zone: &str) -> String {
-    let tags = [("kuma.io/service", service), ("kuma.io/zone", zone)];
+    tags_token([("kuma.io/service", service), ("kuma.io/zone", zone)])
+}
+
+/// Issues a one-hour token for the proxies that have these tags.
+pub(crate) fn tags_token<const N: usize>(tags: [(&str, &str); N]) -> String {
     let tags = tags.map(|(tag, value)| (tag.to_owned(), [value.to_owned()].into()));
     sign(&DataplaneClaims {
         mesh: "default".to_owned(),

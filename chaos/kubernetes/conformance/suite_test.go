@@ -1,4 +1,4 @@
-// Package suite runs the unmodified conformance suite of Gateway API. See ../gateway-api.
+// Package suite runs the unmodified conformance suite of Gateway API. See the script `run`.
 package suite
 
 import (

@@ -38,6 +38,9 @@ rules:
   - { apiGroups: [events.k8s.io], resources: [events], verbs: [create] }
   - { apiGroups: [""], resources: [pods], verbs: [patch] }
   - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
+  - { apiGroups: [""], resources: [secrets], verbs: [get] }
+  - { apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [list, watch] }
+  - { apiGroups: [torii.io, gateway.networking.k8s.io], resources: ["*"], verbs: [list, watch] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -51,7 +54,7 @@ def install_previous_chart(cluster):
     chart_dir, is_older = previous_chart(cluster)
     install(cluster, "mode=standalone", chart=chart_dir)
     if is_older:
-        missing = "create events.events.k8s.io, patch pods, list endpointslices.discovery.k8s.io"
+        missing = "create events.events.k8s.io, patch pods, get secrets, list endpointslices.discovery.k8s.io"
         logs = f"logs {CONTROL_PLANE_POD} -n {SYSTEM_NAMESPACE} -c kube"
         cluster.wait_until(
             "torii-kube names the missing permissions", lambda: missing in cluster.kubectl(logs, check=False).stdout

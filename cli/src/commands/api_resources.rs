@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::Value;
-use torii_resource::{Scope, registry, schema};
+use torii_resource::{Scope, gateway_api, registry, schema};
 
 use crate::error::{Exit, Failure};
 use crate::output::print;
@@ -51,6 +51,7 @@ fn render_kinds() -> String {
     for kind in kind_arg::readable() {
         let scope = match kind.scope {
             Scope::Mesh => "mesh",
+            Scope::Global if kind_arg::has_namespace(kind) => "namespace",
             Scope::Global => "global",
         };
         let written_on = match (kind.sync.provided_by_global, kind.sync.provided_by_zone) {
@@ -58,7 +59,10 @@ fn render_kinds() -> String {
             (true, false) => "global",
             (false, _) => "zone",
         };
-        let effect = if kind.is_json() { "none" } else { "applied" };
+        let effect = match kind.is_json() && !gateway_api::is_kind(kind.name) {
+            true => "none",
+            false => "applied",
+        };
         let (plural, short) = (kind_arg::plural(kind), kind.short_names.join(","));
         table.plain_row([&plural, &short, kind.name, scope, written_on, effect]);
     }
@@ -161,6 +165,7 @@ mod tests {
         let table = render_kinds();
         for row in [
             "dataplanes dp Dataplane mesh zone applied",
+            "gateways gtw Gateway namespace global,zone applied",
             "meshtimeouts mt MeshTimeout mesh global,zone none",
         ] {
             assert!(has_row(&table, row), "{row}: {table}");

@@ -12,7 +12,7 @@ use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
 use torii_resource::duration::DurationArg;
 
-use super::resource_arg::{MeshArg, split};
+use super::resource_arg::{ScopeArgs, split};
 use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
@@ -40,7 +40,7 @@ pub(crate) struct Audit {
     name: Option<String>,
 
     #[command(flatten)]
-    mesh_arg: MeshArg,
+    scope: ScopeArgs,
 
     /// Show only changes by this actor, e.g. 'user ann' or 'zone east'
     #[arg(long, alias = "by", value_name = "ACTOR")]
@@ -133,7 +133,7 @@ impl Audit {
             kind: kind.map(|kind| kind.name),
             key: kind
                 .zip(name)
-                .map(|(kind, name)| self.mesh_arg.key(kind, name)),
+                .map(|(kind, name)| self.scope.key(kind, name)),
             actor: self.actor.clone(),
             not_before: self.since.map(|span| {
                 let from = Timestamp::now().checked_sub(span.0);

@@ -13,7 +13,7 @@ use torii_client::{ClientError, RestClient};
 use torii_resource::duration::DurationArg;
 
 use super::manifests::Manifests;
-use super::resource_arg::{MeshArg, ResourceArg};
+use super::resource_arg::{ResourceArg, ScopeArgs};
 use super::wait::{Baseline, EXIT_CODES, WaitTarget};
 use super::{connect, kind_arg, wait};
 
@@ -35,7 +35,7 @@ pub(crate) struct Delete {
     files: Vec<PathBuf>,
 
     #[command(flatten)]
-    mesh_arg: MeshArg,
+    scope: ScopeArgs,
 
     /// Succeed even if a resource does not exist
     #[arg(long)]
@@ -95,7 +95,7 @@ impl Delete {
 
     fn keys(&self) -> Result<Vec<ResourceKey>, Failure> {
         if let Some(resource) = &self.resource {
-            let (_, key) = resource.find(&self.mesh_arg)?;
+            let (_, key) = resource.find(&self.scope)?;
             return Ok(vec![key]);
         }
         // Files list a resource after those it references, so delete in reverse order.

@@ -11,8 +11,9 @@ use crate::error::{Exit, Failure};
 use crate::output::error::print_stderr;
 use crate::output::progress::Progress;
 use crate::output::{Terminal, print, status};
-use torii_local::{Playground, PlaygroundError, PlaygroundOptions, StartupObserver};
+use torii_local::{Playground, PlaygroundOptions, StartupObserver};
 
+mod activity;
 mod check;
 mod cross_zone;
 mod hints;
@@ -20,6 +21,7 @@ mod hints;
 const EXAMPLES: &str = "\
 Starts a three-node global control plane and the zones east and west, each with an application and an Envoy gateway.
 Every component is a separate process on a loopback address. Ctrl-C stops them all and removes their files.
+The demo sends a few requests per second to each gateway, and prints a login link for the web console.
 
 Examples:
   torii demo
@@ -81,7 +83,8 @@ impl Demo {
             return Ok(Exit::Success);
         };
         let failure = tokio::select! {
-            error = wait_for_failure(&playground) => Some(error),
+            error = activity::supervise(&playground) => Some(error),
+            never = activity::send_traffic(&playground) => match never {},
             name = signals.next() => {
                 print_stderr(&format!("{name}: stopping all processes"));
                 None
@@ -110,6 +113,9 @@ impl Demo {
             envoy: self.envoy.clone(),
             dir: self.dir.clone(),
             net: Some(self.net),
+            // Browsers do not trust the cluster's CA, so the console uses plain HTTP on loopback.
+            global_arguments: vec!["--http".to_owned()],
+            zone_arguments: vec!["--http".to_owned()],
             observer: StartupObserver::new(move |description| observer.step(description)),
             ..PlaygroundOptions::new(&current_binary()?)
         };
@@ -128,7 +134,7 @@ impl Demo {
             return Err(failure);
         }
         if !self.check {
-            print(&hints::render(&playground))?;
+            print(&hints::render(&playground).await?)?;
             return Ok(Some(playground));
         }
         playground.stop().await;
@@ -163,14 +169,4 @@ fn current_binary() -> Result<PathBuf, Failure> {
 fn keep_files(playground: &mut Playground) {
     let dir = playground.keep_files().display().to_string();
     print_stderr(&format!("files and logs were kept in {dir}"));
-}
-
-/// Returns when a process exits unexpectedly.
-async fn wait_for_failure(playground: &Playground) -> PlaygroundError {
-    loop {
-        if let Err(error) = playground.check().await {
-            return error;
-        }
-        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    }
 }

@@ -14,8 +14,9 @@ use torii_client::{ClientError, RestClient};
 
 use super::connect;
 use super::diff::redacted;
+use super::edit::as_written;
 use super::kind_arg::read_failure;
-use super::resource_arg::{MeshArg, ResourceArg};
+use super::resource_arg::{ResourceArg, ScopeArgs};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -36,7 +37,7 @@ pub(crate) struct Describe {
     resource: ResourceArg,
 
     #[command(flatten)]
-    mesh_arg: MeshArg,
+    scope: ScopeArgs,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -44,11 +45,11 @@ pub(crate) struct Describe {
 
 impl Describe {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (kind, key) = self.resource.find(&self.mesh_arg)?;
+        let (kind, key) = self.resource.find(&self.scope)?;
         let client = connect(&self.connection, terminal)?;
         let resource = client.get(kind, &key.mesh, &key.name).await;
         let resource = resource.map_err(|error| read_failure(error, kind, &key))?;
-        print_document(&redacted(resource.clone()), OutputFormat::Yaml)?;
+        print_document(&as_written(redacted(resource.clone())), OutputFormat::Yaml)?;
         let status = client.status().await?;
         if status.role == "global"
             && let Some(zones) = zones_with_keys(&client, &status, &key, &resource).await?

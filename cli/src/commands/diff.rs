@@ -4,6 +4,8 @@ use clap::Args;
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
 use torii_resource::format::ParseMode;
+use torii_resource::gateway_api::TLSSecret;
+use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{GlobalSecret, Secret};
 use torii_resource::{Kind as _, redact};
 
@@ -14,7 +16,7 @@ use torii_client::context::ConnectionFlags;
 use torii_client::{BatchResponse, DocumentOutcome};
 
 use super::connect;
-use super::edit::strip_generated_fields;
+use super::edit::{as_written, strip_generated_fields};
 use super::manifests::{ManifestArgs, Manifests};
 
 const EXAMPLES: &str = "\
@@ -104,7 +106,10 @@ fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<String, Failure
     if masked != states {
         text.push_str("  (private keys and secret data are redacted)\n");
     }
-    let document = |state: &Option<Value>| state.as_ref().map_or(Ok(String::new()), to_yaml);
+    let document = |state: &Option<Value>| {
+        let state = state.clone().map(as_written);
+        state.as_ref().map_or(Ok(String::new()), to_yaml)
+    };
     let (before, after) = (document(&masked[0])?, document(&masked[1])?);
     let lines = TextDiff::from_lines(&before, &after);
     for (number, group) in lines.grouped_ops(CONTEXT_LINES).iter().enumerate() {
@@ -134,6 +139,12 @@ pub(super) fn redacted(mut resource: Value) -> Value {
         && let Some(data) = resource.get_mut("data")
     {
         *data = redact::MASK.into();
+    }
+    // A key in an unknown format is not recognized by its content.
+    if resource["type"] == TLSSecret::DESCRIPTOR.name
+        && let Some(key) = resource.pointer_mut("/spec/key")
+    {
+        *key = redact::MASK.into();
     }
     resource
 }
@@ -168,6 +179,11 @@ mod tests {
         let secret = |data: &str| json!({"type": "Secret", "data": data});
         assert_eq!(
             render_diff(&outcome(Some(secret("b25l")), secret("dHdv")), false).unwrap(),
+            "MeshGateway default/edge updated\n  (private keys and secret data are redacted)\n"
+        );
+        let tls = |key: &str| json!({"type": "TLSSecret", "name": "a.b", "spec": {"key": key}});
+        assert_eq!(
+            render_diff(&outcome(Some(tls("one")), tls("two")), false).unwrap(),
             "MeshGateway default/edge updated\n  (private keys and secret data are redacted)\n"
         );
         let new = outcome(None, json!({"type": "MeshGateway"}));

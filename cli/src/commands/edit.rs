@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use torii_resource::format::gateway_api::to_manifest;
 
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print, to_yaml};
@@ -15,7 +16,7 @@ use torii_client::ClientError;
 use torii_client::context::ConnectionFlags;
 
 use super::kind_arg::read_failure;
-use super::resource_arg::{MeshArg, ResourceArg};
+use super::resource_arg::{ResourceArg, ScopeArgs};
 use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
@@ -34,7 +35,7 @@ pub(crate) struct Edit {
     resource: ResourceArg,
 
     #[command(flatten)]
-    mesh_arg: MeshArg,
+    scope: ScopeArgs,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -42,12 +43,12 @@ pub(crate) struct Edit {
 
 impl Edit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (kind, key) = self.resource.find(&self.mesh_arg)?;
+        let (kind, key) = self.resource.find(&self.scope)?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
         let client = connect(&self.connection, terminal)?;
         let found = client.get_with_etag(kind, &key.mesh, &key.name).await;
         let (resource, etag) = found.map_err(|error| read_failure(error, kind, &key))?;
-        let before = to_yaml(&strip_generated_fields(resource))?;
+        let before = to_yaml(&as_written(strip_generated_fields(resource)))?;
         let file = tempfile::Builder::new()
             .prefix("torii-")
             .suffix(".yaml")
@@ -89,6 +90,11 @@ impl Edit {
         print(&format!("{title} updated"))?;
         Ok(Exit::Success)
     }
+}
+
+/// Converts a Gateway API object from Universal format to its own. Other resources are unchanged.
+pub(super) fn as_written(resource: Value) -> Value {
+    to_manifest(&resource).unwrap_or(resource)
 }
 
 /// Removes the fields that the control plane generates.

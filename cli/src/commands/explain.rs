@@ -9,6 +9,7 @@ use serde::Serialize;
 use torii_api_types::explain::{ExplainRequest, GatewayRequest, GatewaySelector, OutboundQuery};
 use torii_mesh::ProxyId;
 use torii_resource::format::ParseMode;
+use torii_resource::gateway_api::NamespacedName;
 
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, explanation, print, print_document};
@@ -58,7 +59,7 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "NAME")]
     sni: Option<String>,
 
-    /// MeshGateway that receives the request
+    /// MeshGateway that receives the request, or a Gateway API Gateway as NAMESPACE/NAME
     #[arg(long, value_name = "NAME")]
     gateway: Option<String>,
 
@@ -139,7 +140,9 @@ impl Explain {
         let query = ExplainRequest {
             selector: GatewaySelector {
                 mesh: mesh.or_else(|| self.mesh.clone()),
-                gateway: self.gateway.clone(),
+                gateway: self.gateway.clone().map(|name| {
+                    NamespacedName::parse(&name).map_or(name, |name| name.resource_name())
+                }),
                 proxy,
             },
             request: self.request(),

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Mesh, Secret};
-use torii_resource::{Kind as _, ResourceKey};
+use torii_resource::{Kind as _, ResourceKey, gateway_api};
 
 use crate::error::{Exit, Failure};
 use crate::output::error::{print_stderr, warn};
@@ -16,10 +16,12 @@ use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
 
 use super::connect;
+use super::edit::as_written;
 use super::kind_arg::{plural, read_failure};
-use super::resource_arg::{MeshArg, split};
+use super::resource_arg::{GLOBAL_COPY_SUFFIX, ScopeArgs, split};
 
 mod columns;
+mod gateway_columns;
 mod hostnames;
 mod live_state;
 mod services;
@@ -33,6 +35,7 @@ const EXAMPLES: &str = "\
 Examples:
   torii get meshgateways                      list gateways in the default mesh
   torii get meshgateway edge-gateway -o yaml  print in a form that `torii apply -f` accepts
+  torii get httproute shop -n sales -o yaml   print a Gateway API object
   torii get dataplanes --all-meshes -o wide
   torii get meshgateways,meshgatewayroutes --watch
   torii get all
@@ -58,7 +61,7 @@ pub(crate) struct Get {
     name: Option<String>,
 
     #[command(flatten)]
-    mesh_arg: MeshArg,
+    scope: ScopeArgs,
 
     /// List resources in all meshes
     #[arg(short = 'A', long, conflicts_with = "name")]
@@ -105,7 +108,7 @@ impl Get {
         let (kind, name) = split(&self.kind, self.name.as_deref())?;
         let kind = kind.to_ascii_lowercase();
         if hostnames::KIND_ALIASES.contains(&kind.as_str()) {
-            let mesh = self.mesh_arg.explicit().filter(|_| !self.all_meshes);
+            let mesh = self.scope.mesh_arg.explicit().filter(|_| !self.all_meshes);
             let (client, format) = self.prepare_derived("hostnames", mesh, terminal).await?;
             return hostnames::show(&client, mesh, name, format).await;
         }
@@ -114,7 +117,7 @@ impl Get {
                 let reason = "services have no history; remove --revision";
                 return Err(Failure::Usage(reason.to_owned()));
             }
-            let mesh = (!self.all_meshes).then_some(self.mesh_arg.mesh());
+            let mesh = (!self.all_meshes).then_some(self.scope.mesh_arg.mesh());
             let (client, format) = self.prepare_derived("services", mesh, terminal).await?;
             return services::show(&client, mesh, name, format).await;
         }
@@ -180,16 +183,28 @@ impl Get {
         target: &GetTarget,
     ) -> Result<Vec<KindResources>, Failure> {
         if let GetTarget::One(kind, name) = target {
-            let key = self.mesh_arg.key(kind, name);
-            let resource = client.get(kind, &key.mesh, name).await;
+            let key = self.scope.key(kind, name);
+            let mut resource = client.get(kind, &key.mesh, &key.name).await;
+            if resource
+                .as_ref()
+                .is_err_and(|error| error.status() == Some(404))
+                && gateway_api::is_kind(kind.name)
+            {
+                let copy = format!("{}{GLOBAL_COPY_SUFFIX}", key.name);
+                resource = client.get(kind, "", &copy).await;
+            }
             let resource = resource.map_err(|error| read_failure(error, kind, &key))?;
             return Ok(vec![(kind, vec![resource])]);
         }
-        let mesh = (!self.all_meshes).then_some(self.mesh_arg.mesh());
+        let mesh = (!self.all_meshes).then_some(self.scope.mesh_arg.mesh());
         let mut found = Vec::new();
         for kind in target.kinds() {
             match client.list(kind, mesh).await {
                 Ok(mut resources) => {
+                    resources.retain(|resource| {
+                        let name = resource["name"].as_str().unwrap_or_default();
+                        self.scope.has_in_namespace(kind, name)
+                    });
                     if kind.name == Secret::DESCRIPTOR.name && self.shows_current_state() {
                         add_secret_zones(client, &mut resources).await;
                     }
@@ -197,6 +212,11 @@ impl Get {
                 }
                 Err(ClientError::Rejected(problem))
                     if *target == GetTarget::All && problem.status == 403 => {}
+                // An older control plane does not have these kinds.
+                Err(ClientError::Rejected(problem))
+                    if *target == GetTarget::All
+                        && problem.status == 404
+                        && gateway_api::is_kind(kind.name) => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -226,16 +246,17 @@ impl Get {
                     GetFormat::Json => OutputFormat::Json,
                     _ => OutputFormat::Yaml,
                 };
+                let all = || all().cloned().map(as_written);
                 if matches!(target, GetTarget::One(..)) {
-                    return all().try_for_each(|resource| print_document(resource, format));
+                    return all().try_for_each(|resource| print_document(&resource, format));
                 }
                 if format == OutputFormat::Json {
-                    let items: Vec<&Value> = all().collect();
+                    let items: Vec<Value> = all().collect();
                     return print_document(&json!({"total": items.len(), "items": items}), format);
                 }
                 all().try_for_each(|resource| {
                     print("---")?;
-                    print_document(resource, format)
+                    print_document(&resource, format)
                 })
             }
         }

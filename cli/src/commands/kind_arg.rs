@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use torii_resource::kind::Descriptor;
-use torii_resource::{Access, ResourceKey, Scope, registry};
+use torii_resource::{Access, ResourceKey, Scope, gateway_api, registry};
 
 use crate::error::Failure;
 use torii_client::ClientError;
@@ -32,6 +32,11 @@ pub(crate) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
 /// as in Kubernetes.
 pub(super) fn plural(kind: &Descriptor) -> String {
     kind.plural.replace('-', "")
+}
+
+/// Returns whether every resource of a kind is named `NAME.NAMESPACE`.
+pub(super) fn has_namespace(kind: &Descriptor) -> bool {
+    kind.namespaced && gateway_api::is_kind(kind.name)
 }
 
 /// Returns all kinds that users can read.

@@ -7,9 +7,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use torii_resource::format::{self, DocumentLocation, ParseMode, ParsedDocument, ReadOptions};
+use torii_resource::gateway_api::Gateway;
+use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Document, ResourceKey};
 
 use crate::error::Failure;
+use crate::offline::ServiceManifests;
 
 /// File arguments of `apply` and `diff`.
 #[derive(Args, Debug)]
@@ -66,6 +69,7 @@ impl Manifests {
             ..ReadOptions::default()
         };
         let mut errors = Vec::new();
+        let mut skipped = Vec::new();
         for (file, text) in texts {
             let entries = match format::parse_documents(text, file, &options) {
                 Ok(entries) => entries,
@@ -77,15 +81,20 @@ impl Manifests {
             if entries.is_empty() {
                 continue;
             }
-            entries.into_iter().for_each(|entry| match entry {
+            let numbered = entries.into_iter().enumerate();
+            numbered.for_each(|(index, entry)| match entry {
                 ParsedDocument::Resource(document) => {
                     manifests.entries.push(Some(manifests.documents.len()));
                     manifests.documents.push(document);
                 }
                 ParsedDocument::Skipped(location, reason) => {
                     manifests.entries.push(None);
-                    let warning = format!("{location}: skipped: {reason}");
-                    manifests.skipped.push(warning);
+                    skipped.push(SkippedEntry {
+                        text,
+                        index,
+                        location,
+                        reason,
+                    });
                 }
                 ParsedDocument::Invalid(error) => errors.push(error.to_string()),
             });
@@ -99,6 +108,12 @@ impl Manifests {
         if !errors.is_empty() {
             return Err(Failure::Other(errors.join("\n")));
         }
+        let is_gateway = |key: &ResourceKey| key.kind.as_str() == Gateway::DESCRIPTOR.name;
+        if mode == ParseMode::ReadOnly && manifests.keys().any(is_gateway) {
+            manifests.documents.extend(take_services(&mut skipped)?);
+        }
+        let warning = |it: SkippedEntry<'_>| format!("{}: skipped: {}", it.location, it.reason);
+        manifests.skipped = skipped.into_iter().map(warning).collect();
         if manifests.documents.is_empty() {
             return Err(Failure::Usage(manifests.no_documents_message()));
         }
@@ -147,6 +162,34 @@ impl Manifests {
     pub(super) fn keys(&self) -> impl DoubleEndedIterator<Item = &ResourceKey> {
         self.documents.iter().map(|document| &document.resource.key)
     }
+}
+
+/// A document that control planes do not store.
+struct SkippedEntry<'a> {
+    /// The text of its file.
+    text: &'a str,
+    /// Its position among the file's documents and list items.
+    index: usize,
+    location: DocumentLocation,
+    reason: String,
+}
+
+/// Removes the Services and EndpointSlices from `skipped`, and returns them as backends of routes.
+fn take_services(skipped: &mut Vec<SkippedEntry<'_>>) -> Result<Vec<Document>, Failure> {
+    let failure = |error: format::FormatError| Failure::Other(error.to_string());
+    let mut services = ServiceManifests::default();
+    let (mut file, mut objects) = (None, Vec::new());
+    for entry in std::mem::take(skipped) {
+        if file.replace(entry.location.file.clone()).as_ref() != Some(&entry.location.file) {
+            objects = format::parse_values(entry.text, &entry.location.file).map_err(failure)?;
+        }
+        match objects.get(entry.index).map(|(_, it)| services.add(it)) {
+            Some(Ok(true)) => {}
+            Some(Err(error)) => return Err(Failure::Other(format!("{}: {error}", entry.location))),
+            _ => skipped.push(entry),
+        }
+    }
+    services.into_documents().map_err(failure)
 }
 
 /// Returns the name and text of each file. `-` is standard input, and a directory expands to its
@@ -289,6 +332,46 @@ mod tests {
                 "one.yaml, line 1: Service s: skipped: it is a Kubernetes object, not a control plane resource"
             ]
         );
+    }
+
+    #[test]
+    fn services_become_backends_only_for_offline_gateways() {
+        let gateway = "{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: a}, spec: {}}";
+        let services = "
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: shop}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: shop}, spec: {ports: [{name: web, port: 80}, {name: admin, port: 81}]}}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: shop-1, labels: {kubernetes.io/service-name: shop}}
+ports: [{name: web, port: 8080}]
+endpoints:
+  - {addresses: [10.0.0.1], conditions: {}}
+  - {addresses: [10.0.0.2], conditions: {ready: false}}
+  - {addresses: [10.0.0.3], conditions: {ready: false, serving: true, terminating: true}}";
+        let texts = [("a.yaml", services), ("b.yaml", gateway)];
+        let texts = texts.map(|(file, text)| (file.to_owned(), text.to_owned()));
+        for (texts, mode) in [
+            (&texts[..], ParseMode::Write),
+            (
+                &[texts[0].clone(), ("c".into(), MESH.into())],
+                ParseMode::ReadOnly,
+            ),
+        ] {
+            assert_eq!(Manifests::parse(texts, mode).unwrap().skipped.len(), 3);
+        }
+        let manifests = Manifests::parse(&texts, ParseMode::ReadOnly).unwrap();
+        assert_eq!(manifests.skipped.len(), 1, "{:?}", manifests.skipped);
+        let service = &manifests.documents()[1].resource;
+        assert_eq!(service.key.to_string(), "BackendService shop.default");
+        let spec: serde_json::Value = serde_json::from_slice(&service.spec).unwrap();
+        let endpoints = serde_json::json!([
+            {"address": "10.0.0.1", "port": 8080},
+            {"address": "10.0.0.3", "port": 8080, "isTerminating": true},
+        ]);
+        assert_eq!(spec["ports"][0]["endpoints"], endpoints);
+        assert_eq!(spec["ports"][1]["endpoints"], serde_json::json!([]));
     }
 
     #[test]

@@ -233,7 +233,7 @@ fn read_exports(files: &[PathBuf], system_namespace: &str) -> Result<Vec<KumaDoc
 
 async fn list_stored(client: &RestClient, mode: &Mode) -> Result<StoredResources, Failure> {
     let mut stored = StoredResources::new();
-    for kind in registry::KINDS.iter().map(|kind| &kind.descriptor) {
+    for kind in registry::kuma_kinds().map(|kind| &kind.descriptor) {
         if kind.access == Access::Internal || !kind.sync.writable_in(mode) {
             continue;
         }

@@ -1,4 +1,4 @@
-//! Arguments that identify a resource: `KIND NAME` or `KIND/NAME`, and the mesh.
+//! Arguments that identify a resource: `KIND NAME` or `KIND/NAME`, and the mesh or namespace.
 
 use clap::Args;
 use torii_resource::kind::Descriptor;
@@ -7,6 +7,9 @@ use torii_resource::{ResourceKey, Scope};
 use crate::error::Failure;
 
 use super::kind_arg;
+
+/// Ends the name under which a zone stores a Gateway API object from the global control plane.
+pub(super) const GLOBAL_COPY_SUFFIX: &str = "_global";
 
 /// Identifies one resource.
 #[derive(Args, Debug)]
@@ -28,6 +31,18 @@ pub(super) struct MeshArg {
     mesh: Option<String>,
 }
 
+/// Selects the mesh or the namespace of resources.
+#[derive(Args, Debug)]
+pub(super) struct ScopeArgs {
+    #[command(flatten)]
+    pub(super) mesh_arg: MeshArg,
+
+    /// Kubernetes namespace of the resource. Without it, a list has all namespaces, and the name of
+    /// a Gateway API object is NAME.NAMESPACE, or NAME in the namespace default
+    #[arg(short, long, value_name = "NAMESPACE")]
+    namespace: Option<String>,
+}
+
 impl ResourceArg {
     /// Returns the resource's kind and key.
     ///
@@ -35,7 +50,7 @@ impl ResourceArg {
     /// Fails if the kind is unknown or the name is missing.
     pub(super) fn find(
         &self,
-        mesh_arg: &MeshArg,
+        scope: &ScopeArgs,
     ) -> Result<(&'static Descriptor, ResourceKey), Failure> {
         let (kind_name, name) = split(&self.kind, self.name.as_deref())?;
         let kind = kind_arg::find(kind_name)?;
@@ -46,7 +61,7 @@ impl ResourceArg {
                 kind_arg::plural(kind)
             ))
         })?;
-        Ok((kind, mesh_arg.key(kind, name)))
+        Ok((kind, scope.key(kind, name)))
     }
 }
 
@@ -60,14 +75,32 @@ impl MeshArg {
     pub(super) fn explicit(&self) -> Option<&str> {
         self.mesh.as_deref()
     }
+}
 
+impl ScopeArgs {
     /// Returns the key for a kind and name. Global-scoped kinds have no mesh.
     pub(super) fn key(&self, kind: &Descriptor, name: &str) -> ResourceKey {
         let mesh = match kind.scope {
-            Scope::Mesh => self.mesh(),
+            Scope::Mesh => self.mesh_arg.mesh(),
             Scope::Global => "",
         };
-        ResourceKey::new(kind.name, mesh, name)
+        let implied = (kind_arg::has_namespace(kind) && !name.contains('.')).then_some("default");
+        match self.namespace_of(kind).or(implied) {
+            Some(namespace) => ResourceKey::new(kind.name, mesh, &format!("{name}.{namespace}")),
+            None => ResourceKey::new(kind.name, mesh, name),
+        }
+    }
+
+    /// Returns whether the resource with this stored name is in the selected namespace, if any.
+    pub(super) fn has_in_namespace(&self, kind: &Descriptor, name: &str) -> bool {
+        let name = name.strip_suffix(GLOBAL_COPY_SUFFIX).unwrap_or(name);
+        let actual = name.rsplit_once('.').map(|(_, namespace)| namespace);
+        (self.namespace_of(kind)).is_none_or(|selected| actual == Some(selected))
+    }
+
+    /// As in kubectl, the flag does not apply to cluster-scoped kinds.
+    fn namespace_of(&self, kind: &Descriptor) -> Option<&str> {
+        self.namespace.as_deref().filter(|_| kind.namespaced)
     }
 }
 
@@ -92,13 +125,38 @@ pub(super) fn split<'a>(
 mod tests {
     use super::*;
 
+    fn scope(namespace: Option<&str>) -> ScopeArgs {
+        let mesh = Some("shop".to_owned());
+        ScopeArgs {
+            mesh_arg: MeshArg { mesh },
+            namespace: namespace.map(str::to_owned),
+        }
+    }
+
+    #[test]
+    fn namespace_completes_name() {
+        for (kind, name, namespace, expected) in [
+            ("httproute", "web", None, "web.default"),
+            ("httproute", "web.sales", None, "web.sales"),
+            ("httproute", "web.v2", Some("sales"), "web.v2.sales"),
+            ("gatewayclass", "torii", Some("sales"), "torii"),
+            ("dataplane", "web", None, "web"),
+            ("dataplane", "web", Some("sales"), "web.sales"),
+        ] {
+            let kind = kind_arg::find(kind).unwrap();
+            assert_eq!(scope(namespace).key(kind, name).name, expected);
+            assert!(scope(namespace).has_in_namespace(kind, expected));
+        }
+        let routes = kind_arg::find("httproutes").unwrap();
+        assert!(!scope(Some("sales")).has_in_namespace(routes, "sales.default"));
+    }
+
     fn find(kind: &str, name: Option<&str>) -> Result<String, u8> {
         let resource = ResourceArg {
             kind: kind.to_owned(),
             name: name.map(str::to_owned),
         };
-        let mesh = Some("shop".to_owned());
-        let found = resource.find(&MeshArg { mesh });
+        let found = resource.find(&scope(None));
         let found = found.map(|(_, key)| key.to_string());
         found.map_err(|failure| failure.exit().code())
     }

@@ -7,6 +7,7 @@ use torii_ir::Diagnostic;
 use torii_mesh::ProxyId;
 use torii_render::{ConfigDocument, RedactionMode};
 use torii_resource::format::ParseMode;
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, Mode, ResourceKey, name};
 
@@ -22,6 +23,7 @@ Examples:
   torii translate -f gateway.yaml -f dataplanes.yaml --proxy default/edge-gateway-1
   torii translate -f deploy/ --proxy default/edge-gateway-1 --zone east -o json | jq .routes
   torii translate -f deploy/ --proxy default/edge-gateway-1 --ir -o json | jq .gateway.routeTables
+  torii translate -f gateway.yaml -f routes.yaml -f services.yaml --gateway sales/edge
   kustomize build . | torii translate -f - --proxy default/edge-gateway-1
 
 Uses only the given documents and the default resources that a control plane would create. Documents are applied in
@@ -42,8 +44,12 @@ pub(crate) struct Translate {
     files: Vec<PathBuf>,
 
     /// Dataplane to render, from the documents; also accepts ZoneIngress/NAME and ZoneEgress/NAME
-    #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse)]
-    proxy: ProxyId,
+    #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse, required_unless_present = "gateway")]
+    proxy: Option<ProxyId>,
+
+    /// Gateway API Gateway to render, from the documents; it needs no Dataplane
+    #[arg(long, value_name = "[NAMESPACE/]NAME", conflicts_with = "proxy")]
+    gateway: Option<String>,
 
     /// Zone that the Dataplanes belong to
     #[arg(long, value_name = "NAME", value_parser = parse_zone)]
@@ -74,13 +80,21 @@ impl Translate {
             }
         };
         let (documents, zone) = (manifests.documents(), self.zone.as_deref());
+        let proxy = match (self.proxy, self.gateway.unwrap_or_default()) {
+            (Some(proxy), _) => proxy,
+            (None, name) => {
+                let gateway = NamespacedName::parse(&name);
+                let gateway = gateway.unwrap_or_else(|| NamespacedName::new("default", &name));
+                offline::gateway_proxy(documents, &gateway, zone)?
+            }
+        };
         if self.ir {
-            let ir = offline::translate_to_ir(documents, &self.proxy, zone)?;
+            let ir = offline::translate_to_ir(documents, &proxy, zone)?;
             warn(&ir.warnings);
             print_document(&ir, self.output.into())?;
             return Ok(Exit::Success);
         }
-        let translated = offline::translate(documents, &self.proxy, zone)?;
+        let translated = offline::translate(documents, &proxy, zone)?;
         let redaction = if self.show_secrets {
             RedactionMode::Shown
         } else {

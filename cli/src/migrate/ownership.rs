@@ -4,7 +4,7 @@ use torii_auth::TokenFamily;
 use torii_auth::keys::KeySecretRole;
 use torii_resource::labels::{ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
-use torii_resource::{Access, Mode, registry};
+use torii_resource::{Access, Mode, gateway_api, registry};
 
 use super::plan::ImportOptions;
 use super::source::KumaDocument;
@@ -86,8 +86,11 @@ fn never_imported(document: &KumaDocument, options: &ImportOptions) -> Option<&'
     let role = TokenFamily::from_resource_key(&document.key).map(|(_, role)| role);
     let access = registry::by_name(kind).map(|kind| kind.descriptor.access);
     Some(match (document.foreign_group.as_deref(), kind, name) {
-        (Some("gateway.networking.k8s.io"), ..) | (_, "MeshGatewayConfig", _) => {
-            "Torii does not read the Gateway API; use a MeshGateway and MeshHTTPRoutes"
+        (Some(gateway_api::GROUP), ..) => {
+            "Torii reads Gateway API objects in their cluster; give the Gateway the class torii"
+        }
+        (_, "MeshGatewayConfig", _) => {
+            "Torii takes these settings from the Gateway's infrastructure.parametersRef"
         }
         (Some(_), ..) => "is not a Kuma resource",
         (_, "ContainerPatch", _) => "Torii does not apply it to sidecars",

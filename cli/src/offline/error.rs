@@ -4,6 +4,7 @@ use std::fmt;
 
 use torii_explain::{GatewaySelectorError, OutboundQueryError};
 use torii_mesh::ProxyId;
+use torii_resource::gateway_api::NamespacedName;
 
 /// Why the documents could not be rendered or explained.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,6 +17,9 @@ pub enum OfflineError {
         "Dataplane {0} not found in the documents; add it with -f, or select another with --proxy MESH/NAME"
     )]
     DataplaneNotFound(ProxyId),
+    /// The Gateway is not among the documents.
+    #[error("Gateway {0} not found in the documents; add it with -f")]
+    GatewayNotFound(NamespacedName),
     /// The intermediate representation was requested for another type of proxy.
     #[error(
         "{0} is not a builtin gateway, and only those have an intermediate representation; omit --ir to print its Envoy configuration"

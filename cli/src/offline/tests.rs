@@ -335,3 +335,20 @@ conf: {http: {numRetries: 1}}
         ["CircuitBreaker default/circuit-breaker-all-default"]
     );
 }
+
+#[test]
+fn gateway_needs_no_dataplane() {
+    let text = "
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge, namespace: sales}
+spec: {gatewayClassName: torii, listeners: [{name: web, port: 8080, protocol: HTTP}]}
+";
+    let documents = universal::parse(text, "test").unwrap();
+    let find = |namespace| gateway_proxy(&documents, &NamespacedName::new(namespace, "edge"), None);
+    let ir = translate_to_ir(&documents, &find("sales").unwrap(), None).unwrap();
+    let ports: Vec<_> = ir.gateway.listeners.iter().map(|it| it.port).collect();
+    assert_eq!(ports, [8080]);
+    let error = find("default").unwrap_err().to_string();
+    assert!(error.contains("Gateway default/edge not found"), "{error}");
+}

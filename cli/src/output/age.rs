@@ -19,7 +19,8 @@ pub(crate) fn remaining(end: Timestamp, now: Timestamp) -> String {
     }
 }
 
-fn format_seconds(seconds: i64) -> String {
+/// Formats an age in seconds in the same way.
+pub(crate) fn format_seconds(seconds: i64) -> String {
     match seconds {
         ..0 => "-".to_owned(),
         0..120 => format!("{seconds}s"),

@@ -1,8 +1,10 @@
 //! Renders a control plane's status as tables. Unknown state is never shown as healthy.
 
+use torii_api_types::gateway_api::GatewayInZone;
 use torii_api_types::status::{
     ProxyState, ReportedNode, ReportedProxyType, ReportedZone, Status, product_version,
 };
+use torii_resource::gateway_api::status::ApiConditionStatus;
 
 use super::issue;
 use super::table::TextTable;
@@ -17,6 +19,7 @@ pub(crate) fn render(status: &Status, color: bool) -> String {
     sections.extend(render_raft(status));
     sections.push(render_zones(&status.zones, color));
     sections.push(render_proxies(&status.zones, color));
+    sections.push(render_gateways(&status.gateways, color));
     sections.push(render_issues(status, color));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
@@ -164,6 +167,26 @@ fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
                 (or_unknown(&proxy.agent_version), None),
             ]);
         }
+    }
+    render_unless_empty(&table)
+}
+
+fn render_gateways(gateways: &[GatewayInZone], color: bool) -> String {
+    let header = ["GATEWAY", "ZONE", "PROGRAMMED", "ROUTES", "ADDRESSES"];
+    let mut table = TextTable::new(&header, color);
+    for gateway in gateways {
+        let (programmed, style) = match gateway.programmed {
+            ApiConditionStatus::True => ("yes".to_owned(), TextStyle::Good),
+            ApiConditionStatus::False => (format!("no ({})", gateway.reason), TextStyle::Bad),
+            ApiConditionStatus::Unknown => (UNKNOWN.0.to_owned(), TextStyle::Warning),
+        };
+        table.row([
+            (gateway.gateway.as_str(), None),
+            (&gateway.zone, None),
+            (&programmed, Some(style)),
+            (&gateway.attached_routes.to_string(), None),
+            (&gateway.addresses.join(", "), None),
+        ]);
     }
     render_unless_empty(&table)
 }

@@ -24,6 +24,11 @@ async fn inspected_config_matches_offline_translation() {
     assert!(inspected.contains("X-Change"), "{inspected}");
     let mut inspected: Value = serde_json::from_str(&inspected).unwrap();
     remove_rate_limit_filters(&mut inspected);
+    // Offline, there is no agent that counts the traffic.
+    let chain = &mut inspected["listeners"]["edge-gateway:HTTP:8080"]["filterChains"][0];
+    let manager = chain["filters"][0]["typedConfig"].as_object_mut().unwrap();
+    let logs = manager.remove("accessLog").unwrap();
+    assert!(logs.to_string().contains("traffic.pipe"), "{logs}");
 
     let mut documents = String::new();
     for kind in ["meshes", "dataplanes", "meshgateways", "meshgatewayroutes"] {

@@ -164,7 +164,10 @@ fn assert_kuma_compatible(state: &State, recording: &[Value]) {
     let kuma_types: BTreeSet<&str> = messages(recording, "GlobalToZoneSync", "client->server")
         .map(|event| text(&event["decoded"], "typeUrl"))
         .collect();
-    let extra_types: Vec<_> = types.difference(&kuma_types).collect();
+    let extra_types: Vec<_> = types
+        .difference(&kuma_types)
+        .filter(|name| !torii_resource::gateway_api::is_kind(name))
+        .collect();
     assert_eq!(
         extra_types,
         [
@@ -172,7 +175,7 @@ fn assert_kuma_compatible(state: &State, recording: &[Value]) {
             &"MeshZoneAddress",
             &"torii.Progress"
         ],
-        "all types but these, of Kuma 2.14 and Torii, must also be requested by a Kuma 2.13 zone"
+        "all types but these, of Kuma 2.14 and Torii, and those of Gateway API must also be requested by a Kuma 2.13 zone"
     );
     for request in &subscriptions {
         assert_eq!(request.resource_names_subscribe, ["*"]);

@@ -47,8 +47,10 @@ const NEVER_SUCCEED: [&str; 7] = [
 ];
 /// A zone does not receive the signing key of zone tokens.
 const NEVER_SUCCEED_ON_ZONE: [&str; 1] = ["issueZoneToken"];
-/// KubernetesServices stay in their zone. Only a new node can join, which `members.rs` tests.
-const NEVER_SUCCEED_ON_GLOBAL: [&str; 2] = ["getKubernetesService", "joinCluster"];
+/// BackendServices and KubernetesServices stay in their zone. Only a new node can join, which
+/// `members.rs` tests.
+const NEVER_SUCCEED_ON_GLOBAL: [&str; 3] =
+    ["getBackendService", "getKubernetesService", "joinCluster"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-openapi`"]
@@ -238,8 +240,12 @@ async fn seed(playground: &Playground) {
             );
         }
     }
-    playground.apply(&on_global).await.unwrap();
-    let on_zone = fs::read_to_string(file("zone.yaml")).unwrap();
+    let on_both = format!(
+        "---\n{}",
+        fs::read_to_string(file("gateway-api.yaml")).unwrap()
+    );
+    playground.apply(&(on_global + &on_both)).await.unwrap();
+    let on_zone = fs::read_to_string(file("zone.yaml")).unwrap() + &on_both;
     playground
         .torii_in("east", &["apply", "-f", "-"], &on_zone)
         .await

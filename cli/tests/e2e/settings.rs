@@ -66,6 +66,7 @@ fn switches() -> Vec<(&'static str, Arg)> {
 fn check_switches(variable: Option<bool>) {
     for (server, switch) in switches() {
         let (long, field) = (switch.get_long().unwrap(), switch.get_id());
+        let default = long == "traffic-counters";
         for (suffix, flag) in [
             (None, None),
             (Some(""), Some(true)),
@@ -80,7 +81,7 @@ fn check_switches(variable: Option<bool>) {
                 let config = config.unwrap().replace("Some(", "");
                 assert_eq!(
                     config.contains(&format!(" {field}: true")),
-                    flag.or(variable).or(file).unwrap_or(false),
+                    flag.or(variable).or(file).unwrap_or(default),
                     "{server} {long}: flag {flag:?}, variable {variable:?}, file {file:?}"
                 );
             }

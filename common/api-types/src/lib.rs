@@ -9,7 +9,10 @@ pub mod adoption;
 pub mod audit;
 pub mod batch;
 pub mod ca;
+pub mod console;
 pub mod explain;
+pub mod gateway_api;
+pub mod gateway_routes;
 pub mod hostnames;
 pub mod inspect;
 pub mod maintenance;
@@ -21,6 +24,7 @@ pub mod proxy_config;
 pub mod resources;
 pub mod status;
 pub mod tokens;
+pub mod traffic;
 pub mod watch;
 
 use serde::de::value::StringDeserializer;

@@ -64,6 +64,10 @@ pub struct Status {
     /// The next token or certificate of each kind to expire.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expirations: Vec<NextExpiry>,
+    /// The Gateways of Gateway API, once for each zone that should serve them. The global control
+    /// plane lists only those that were written there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gateways: Vec<crate::gateway_api::GatewayInZone>,
 }
 
 /// The next credential of one kind to expire.

@@ -17,6 +17,7 @@ use crate::resources::watch::WatchEventCache;
 use crate::server::problem::Problem;
 use crate::tokens::key_usage::SigningKeyUsers;
 use crate::tokens::keys::TokenKeys;
+use crate::traffic::ZoneTrafficReports;
 
 /// Server process details returned by `GET /`.
 #[derive(Clone, Debug)]
@@ -138,6 +139,8 @@ pub struct Api {
     pub timeout: Duration,
     /// Terminates long-lived responses, such as the watch stream, on shutdown.
     pub stop: CancellationToken,
+    /// The latest traffic counters of each zone.
+    pub traffic: ZoneTrafficReports,
     /// Recently encoded watch events, shared by all watchers.
     pub(crate) watch_cache: Arc<WatchEventCache>,
 }
@@ -159,6 +162,7 @@ impl Api {
             scheme: "https",
             timeout: Duration::from_secs(30),
             stop: CancellationToken::new(),
+            traffic: ZoneTrafficReports::default(),
             watch_cache: Arc::default(),
         }
     }
@@ -191,6 +195,13 @@ impl Api {
     #[must_use]
     pub fn with_key_users(mut self, key_users: Arc<dyn SigningKeyUsers>) -> Self {
         self.key_users = Some(key_users);
+        self
+    }
+
+    /// Sets the source of the traffic counters.
+    #[must_use]
+    pub fn with_traffic(mut self, traffic: ZoneTrafficReports) -> Self {
+        self.traffic = traffic;
         self
     }
 

@@ -9,10 +9,12 @@
 pub mod admin;
 mod api;
 pub mod authn;
+pub mod gateway_api_status;
 pub mod inspect;
 pub mod resources;
 mod server;
 pub mod tokens;
+pub mod traffic;
 
 pub use admin::index::WhoAmI;
 pub use api::{

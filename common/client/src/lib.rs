@@ -5,10 +5,12 @@
 //! context file, which holds the addresses and credentials of each control plane.
 
 mod api;
+mod console;
 pub mod context;
 mod envoy_admin;
 mod error;
 mod fixed_name;
+mod gateway_api;
 mod hostnames;
 mod json_lines;
 mod maintenance;
@@ -23,6 +25,7 @@ mod retry;
 pub mod sanitize;
 mod standby;
 mod tokens;
+mod traffic;
 mod transport;
 mod trust_bundle;
 mod watch;

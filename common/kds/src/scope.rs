@@ -15,6 +15,7 @@ use serde::de::IgnoredAny;
 
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::format::any::{set_created, to_kuma_resource};
+use torii_resource::gateway_api::{self, SourceMeta};
 use torii_resource::kinds::{TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
 use torii_resource::meta::label;
 use torii_resource::namespace::is_producer_policy;
@@ -32,6 +33,10 @@ mod zone_tag;
 
 pub use entry::{Changes, SyncEntry};
 pub use import::{ImportError, SyncOrigin};
+
+/// Suffix of the names under which zones store the Gateway API objects of the global control plane.
+/// No Kubernetes name has an underscore, so they never collide with the zone's own objects.
+pub const GLOBAL_OBJECT_SUFFIX: &str = "_global";
 
 const GLOBAL: &str = "global";
 const ZONE: &str = "zone";
@@ -240,6 +245,9 @@ impl SyncScope {
         if let Some(name) = self.public_key_name(&resource.key) {
             return name;
         }
+        if gateway_api::is_kind(resource.key.kind.as_str()) {
+            return format!("{}{GLOBAL_OBJECT_SUFFIX}", resource.key.name);
+        }
         // A zone's own list has the same name.
         if matches!(self, Self::ToZone { .. }) && is_user_revocations(&resource.key) {
             return format!("global-{USER_REVOCATIONS}");
@@ -282,7 +290,13 @@ impl SyncScope {
             Self::ToZone { .. } => {
                 set(label::ORIGIN, GLOBAL);
                 // A renamed resource keeps its original name as the display name (kds §4.7).
-                if wire_name != resource.key.name {
+                if gateway_api::is_kind(resource.key.kind.as_str()) {
+                    let name = SourceMeta::of(resource).name;
+                    set(label::DISPLAY_NAME, &name.name);
+                    if !name.namespace.is_empty() {
+                        set(label::NAMESPACE, &name.namespace);
+                    }
+                } else if wire_name != resource.key.name {
                     set(label::DISPLAY_NAME, resource.display_name());
                 }
             }
@@ -333,6 +347,10 @@ fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
         mesh_multi_zone_service: Option<IgnoredAny>,
     }
 
+    // A Kuma zone could subscribe to these kinds only by lying, and a TLSSecret holds a private key.
+    if gateway_api::is_kind(resource.key.kind.as_str()) {
+        return variant.is_torii();
+    }
     if !matches!(variant, Variant::HashedTargeted | Variant::Plain) {
         return true;
     }

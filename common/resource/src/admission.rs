@@ -12,7 +12,7 @@ use crate::format::ParsedResource;
 use crate::kind::{AdmissionContext, Mode};
 use crate::meta::Resource;
 use crate::violation::Violations;
-use crate::{labels, name, redact, service_state};
+use crate::{gateway_api, labels, name, redact, service_state};
 
 /// Maximum size of an encoded spec, in bytes. Together with its metadata, a spec must fit in one
 /// store command and in one KDS message (10 MiB, kds §1.1).
@@ -50,6 +50,9 @@ pub fn admit(
     mode: &Mode,
 ) -> Result<Admitted, Violations> {
     let kind = parsed.kind;
+    if gateway_api::is_kind(kind.descriptor.name) {
+        return gateway_api::admit(parsed, existing, mode);
+    }
     let context = AdmissionContext {
         mode,
         mesh: &parsed.key.mesh,
@@ -82,13 +85,7 @@ pub fn admit(
         _ => validated.spec,
     };
     let labels = labels::compute(kind, &parsed.key, &parsed.labels, validated.labels, mode);
-    if spec.len() > MAX_SPEC_BYTES {
-        let size = spec.len();
-        violations.add(
-            "",
-            format!("the spec is {size} bytes, and specs larger than {MAX_SPEC_BYTES} bytes cannot be sent to zones. Reduce its size"),
-        );
-    }
+    violations.extend(check_size(&spec));
     if let Some(existing) = existing {
         violations.extend(labels::check_immutable(&existing.labels, &labels));
     }
@@ -102,8 +99,21 @@ pub fn admit(
     }
 }
 
+/// Rejects an encoded spec that is larger than [`MAX_SPEC_BYTES`].
+pub(crate) fn check_size(spec: &[u8]) -> Violations {
+    let mut violations = Violations::new();
+    if spec.len() > MAX_SPEC_BYTES {
+        let size = spec.len();
+        violations.add(
+            "",
+            format!("the spec is {size} bytes, and specs larger than {MAX_SPEC_BYTES} bytes cannot be sent to zones. Reduce its size"),
+        );
+    }
+    violations
+}
+
 /// Rejects masked private keys. Writing back a redacted document would overwrite the real keys.
-fn check_not_masked(parsed: &ParsedResource) -> Violations {
+pub(crate) fn check_not_masked(parsed: &ParsedResource) -> Violations {
     let mut violations = Violations::new();
     for field in redact::scan_spec(parsed.kind, &parsed.spec).already_masked {
         violations.add(

@@ -9,6 +9,7 @@ mod document;
 mod duplicate_keys;
 pub mod envoy;
 mod error;
+pub mod gateway_api;
 pub mod kubernetes;
 mod lines;
 mod metadata;

@@ -10,6 +10,8 @@
 //! The types have Gateway API's names. Write them as `gateway_api::Gateway` where they could be
 //! ambiguous.
 
+mod admission;
+mod crd;
 mod gateway;
 mod http_route;
 mod meta;
@@ -21,6 +23,7 @@ mod supporting;
 
 use crate::kind::{Access, Descriptor, Scope, SyncFlags};
 
+pub(crate) use admission::admit;
 pub use gateway::{
     AllowedListeners, AllowedRoutes, BackendTls, FrontendTls, FrontendTlsConfig,
     FrontendValidation, Gateway, GatewayAddress, GatewayClass, GatewayTls, Infrastructure,

@@ -10,7 +10,7 @@ use crate::kind::{ComputedLabels, Descriptor, KindEntry, Mode, Scope};
 use crate::kinds::{Dataplane, ExternalService};
 use crate::meta::{ResourceKey, label};
 use crate::violation::Violations;
-use crate::{kind::Kind as _, name, tunnel, zone_scope};
+use crate::{gateway_api, kind::Kind as _, name, tunnel, zone_scope};
 
 /// All labels of a resource.
 pub type Labels = CompactMap;
@@ -44,7 +44,9 @@ const USER_LABELS: [&str; 4] = [
     label::INSECURE_SKIP_VERIFY,
 ];
 /// Torii labels that are set by zones, `torii-kube` and `torii get`.
-const SYSTEM_LABELS: [&str; 6] = [
+const SYSTEM_LABELS: [&str; 8] = [
+    gateway_api::label::CREATED,
+    gateway_api::label::GENERATION,
     label::DISCONNECTED,
     label::REGISTERED,
     label::TUNNEL_KEY,
@@ -135,6 +137,7 @@ pub fn check(
     // label, unless it comes from a Kubernetes namespace.
     if matches!(mode, Mode::Zone(_))
         && descriptor.is_json()
+        && !gateway_api::is_kind(descriptor.name)
         && !user_labels.contains_key(label::ORIGIN)
         && !user_labels.contains_key(label::NAMESPACE)
     {

@@ -71,6 +71,12 @@ pub const KINDS: &[KindEntry] = &[
     KindEntry::new::<kinds::ZoneIngress>(),
 ];
 
+/// Returns the kinds without those of Gateway API, which have no `kuma.io` CRD and which Kuma's
+/// control planes and tools do not know.
+pub fn kuma_kinds() -> impl Iterator<Item = &'static KindEntry> {
+    (KINDS.iter()).filter(|kind| !gateway_api::is_kind(kind.descriptor.name))
+}
+
 /// Looks up a kind by its type name. Case-sensitive, as in YAML and on the wire.
 pub fn by_name(name: &str) -> Option<&'static KindEntry> {
     KINDS.iter().find(|kind| kind.descriptor.name == name)

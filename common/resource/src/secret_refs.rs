@@ -60,7 +60,12 @@ pub fn may_reference_secrets(kind: &str) -> bool {
         MeshGateway::DESCRIPTOR.name,
     ]
     .contains(&kind)
-        || registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json())
+        || is_kuma_json_kind(kind)
+}
+
+fn is_kuma_json_kind(kind: &str) -> bool {
+    !crate::gateway_api::is_kind(kind)
+        && registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json())
 }
 
 /// Returns whether this is a dataplane token Secret, which the mesh needs even though nothing
@@ -87,7 +92,7 @@ pub fn referenced_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretC
             let (names, selectors) = gateway_secrets(spec);
             with_consumers(names, SecretConsumers::Gateways(selectors))
         }
-        kind if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json()) => {
+        kind if is_kuma_json_kind(kind) => {
             let mut strings = Vec::new();
             // A spec that does not parse references nothing.
             collect_strings(

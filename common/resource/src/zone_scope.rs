@@ -44,10 +44,10 @@ fn parse_zone_names(value: &str) -> impl Iterator<Item = String> {
 
 /// Validates the label's value, and that the label is allowed on this kind and control plane.
 pub(crate) fn check(descriptor: &Descriptor, mode: &Mode, value: &str) -> Result<(), &'static str> {
-    let scoped = [Mesh::DESCRIPTOR.name, Secret::DESCRIPTOR.name];
+    let scoped = [Mesh::DESCRIPTOR.name, Secret::DESCRIPTOR.name, "Gateway"];
     if !scoped.contains(&descriptor.name) {
         return Err(
-            "limits a Mesh or a Secret to certain zones and has no effect on other kinds. Label the Mesh instead",
+            "limits a Mesh, a Secret or a Gateway to certain zones and has no effect on other kinds. Label the Mesh instead",
         );
     }
     if *mode != Mode::Global {

@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use metrics_exporter_prometheus::formatting::sanitize_label_value;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use tokio_util::sync::CancellationToken;
 
@@ -85,6 +86,24 @@ impl Description {
     }
 }
 
+/// Writes the `# HELP` and `# TYPE` lines, without the last newline.
+impl fmt::Display for Description {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, kind, help } = self;
+        write!(f, "# HELP {name} {help}\n# TYPE {name} {kind}")
+    }
+}
+
+/// Formats labels as in the Prometheus text format, without the braces.
+pub fn format_labels(labels: &[(&str, &str)]) -> String {
+    let labels = labels.iter();
+    let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", sanitize_label_value(value)));
+    Vec::from_iter(labels).join(",")
+}
+
+/// Appends metrics in the Prometheus text format.
+type TextSource = Arc<dyn Fn(&mut String) + Send + Sync>;
+
 /// The recorder could not be installed.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to install the metrics recorder: {0}")]
@@ -95,6 +114,7 @@ pub struct MetricsError(String);
 pub struct Metrics {
     handle: PrometheusHandle,
     collector: Option<Arc<dyn Fn() + Send + Sync>>,
+    text_source: Option<TextSource>,
 }
 
 impl fmt::Debug for Metrics {
@@ -114,6 +134,7 @@ impl Metrics {
         let metrics = Self {
             handle: recorder.handle(),
             collector: None,
+            text_source: None,
         };
         metrics::set_global_recorder(recorder).map_err(|error| MetricsError(error.to_string()))?;
         describe(SERVER_METRICS);
@@ -128,6 +149,13 @@ impl Metrics {
         self
     }
 
+    /// Sets a function that appends further metrics to each scrape, in the Prometheus text format.
+    #[must_use]
+    pub fn with_text(mut self, source: impl Fn(&mut String) + Send + Sync + 'static) -> Self {
+        self.text_source = Some(Arc::new(source));
+        self
+    }
+
     /// Renders all metrics, including current process metrics, in the Prometheus text format.
     pub fn render(&self) -> String {
         if let Some(collect) = &self.collector {
@@ -136,6 +164,9 @@ impl Metrics {
         self.handle.run_upkeep();
         let mut text = self.handle.render();
         process::render(&mut text);
+        if let Some(append) = &self.text_source {
+            append(&mut text);
+        }
         text
     }
 
@@ -237,6 +268,7 @@ mod tests {
         let metrics = Metrics {
             handle: recorder.handle(),
             collector: None,
+            text_source: None,
         };
         metrics::with_local_recorder(&recorder, || {
             describe(&[Description::new(

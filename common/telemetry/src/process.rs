@@ -49,13 +49,10 @@ pub(crate) fn render(text: &mut String) {
         float(process.max_fds),
         float(process.start_time_seconds),
     ];
-    for (Description { name, kind, help }, value) in PROCESS_METRICS.iter().zip(values) {
+    for (description, value) in PROCESS_METRICS.iter().zip(values) {
         if let Some(value) = value {
             // Writing to a string cannot fail.
-            let _ = writeln!(
-                text,
-                "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}"
-            );
+            let _ = writeln!(text, "{description}\n{} {value}", description.name);
         }
     }
 }

@@ -39,11 +39,12 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
         ..Connection::default()
     };
     shared.record_connect("east", connection);
+    let store = Store::open(StoreConfig::single("n1", dir), None).await;
+    let store = store.unwrap();
     GlobalRouteState {
         node: "n1".to_owned(),
-        store: Store::open(StoreConfig::single("n1", dir), None)
-            .await
-            .unwrap(),
+        gateway_api: crate::gateway_api::SummedStatus::new(store.clone(), shared.clone()),
+        store,
         shared: shared.clone(),
         warnings: Vec::new(),
         initial_ca_pem: String::new(),

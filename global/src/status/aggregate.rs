@@ -2,8 +2,11 @@
 //!
 //! A zone without a report is shown as unknown, never as healthy.
 
+mod gateway_api;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_api_types::gateway_api::ReportedObjects;
 use torii_api_types::status as document;
 use torii_auth::Validity;
 use torii_kds::kuma::ZoneInstanceId;
@@ -12,6 +15,8 @@ use torii_proto::torii::status::v1::{
 };
 
 use super::zone_document::{unknown_zone, zone_document};
+
+pub(crate) use gateway_api::SentStatuses;
 
 /// Returns whether two instance IDs belong to the same zone deployment: the same process, or the
 /// same data directory at the same address.
@@ -63,6 +68,8 @@ pub(crate) struct Disconnect<'a> {
 struct LocalZone {
     connection_number: u64,
     state: ZoneState,
+    /// `None` if the zone does not support Gateway API.
+    objects: Option<ReportedObjects>,
     /// The zone's latest NACK message, by resource type.
     nacks: BTreeMap<String, String>,
     /// Number of rejected connections from other zones with the same name.
@@ -80,6 +87,8 @@ pub(crate) struct StatusAggregate {
     /// The zones in `local` by `changed_at`, so that finding the changes does not visit every zone.
     by_change: BTreeMap<u64, String>,
     remote: BTreeMap<String, BTreeMap<String, ZoneState>>,
+    /// Like `remote`, for the zones that support Gateway API.
+    remote_objects: BTreeMap<String, BTreeMap<String, ReportedObjects>>,
     /// Whether the status stream from each peer is currently up.
     peer_connected: BTreeMap<String, bool>,
     /// The Torii version and newest supported cluster version of each connected peer.
@@ -218,8 +227,13 @@ impl StatusAggregate {
     }
 
     /// Applies a report from a zone. A partial report updates only the proxies that it lists.
-    pub(crate) fn apply_report(&mut self, zone: &str, apply_report: ZoneReport) {
-        let state = &mut self.zone_mut(zone).state;
+    pub(crate) fn apply_report(&mut self, zone: &str, mut apply_report: ZoneReport) {
+        let LocalZone { state, objects, .. } = self.zone_mut(zone);
+        match apply_report.gateway_api.take() {
+            Some(changes) => objects.get_or_insert_default().apply(changes),
+            None if apply_report.sequence == 1 => *objects = None,
+            None => {}
+        }
         state.report = Some(merge_reports(state.report.take(), apply_report));
     }
 
@@ -229,15 +243,21 @@ impl StatusAggregate {
     }
 
     /// Applies a status update from another node.
-    pub(crate) fn apply_peer_status(&mut self, status: NodeStatus) {
+    pub(crate) fn apply_peer_status(&mut self, mut status: NodeStatus) {
         self.peer_connected.insert(status.node.clone(), true);
         let versions = (status.version, status.max_cluster_version);
         self.peer_versions.insert(status.node.clone(), versions);
+        let objects = self.remote_objects.entry(status.node.clone()).or_default();
         let zones = self.remote.entry(status.node).or_default();
         if status.full {
             zones.clear();
+            objects.clear();
         }
         for zone in status.zones {
+            match status.gateway_api.remove(&zone.zone) {
+                Some(changes) => objects.entry(zone.zone.clone()).or_default().apply(changes),
+                None => drop(objects.remove(&zone.zone)),
+            }
             zones.insert(zone.zone.clone(), zone);
         }
     }
@@ -246,6 +266,7 @@ impl StatusAggregate {
     /// reports them again.
     pub(crate) fn record_peer_disconnect(&mut self, node: &str) {
         self.remote.remove(node);
+        self.remote_objects.remove(node);
         self.peer_versions.remove(node);
         self.peer_connected.insert(node.to_owned(), false);
     }
@@ -253,6 +274,7 @@ impl StatusAggregate {
     /// Drops everything reported by a node that is no longer a member.
     pub(crate) fn remove_peer(&mut self, node: &str) {
         self.remote.remove(node);
+        self.remote_objects.remove(node);
         self.peer_connected.remove(node);
         self.peer_versions.remove(node);
     }

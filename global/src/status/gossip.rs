@@ -1,5 +1,6 @@
 //! Shares zone status between nodes. Each node publishes what its connected zones have reported.
 
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,8 +22,10 @@ use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::{Backoff, clock};
 use torii_store::{ClusterVersion, Member, Membership, Store, StoreEvent, View};
 
-use super::aggregate::{Connection, Disconnect, StatusAggregate};
+use super::aggregate::{Connection, Disconnect, SentStatuses, StatusAggregate};
+use super::traffic::SharedTraffic;
 use crate::dial::Dialer;
+use crate::gateway_api::ZoneObjects;
 
 /// Maximum size of a status message between nodes, in bytes. One message can hold all zones of a
 /// node with all their proxies.
@@ -41,6 +44,8 @@ pub(crate) struct SharedStatus {
     changes: watch::Sender<()>,
     /// Signaled when the status of a zone connected to this node changes.
     local_changes: watch::Sender<()>,
+    /// The traffic counters, whose changes are signaled separately.
+    pub(crate) traffic: SharedTraffic,
     stop: CancellationToken,
 }
 
@@ -52,6 +57,7 @@ impl SharedStatus {
             aggregate: Arc::default(),
             changes: watch::Sender::new(()),
             local_changes: watch::Sender::new(()),
+            traffic: SharedTraffic::new(stop.clone()),
             stop,
         }
     }
@@ -158,6 +164,14 @@ impl SharedStatus {
         zones
     }
 
+    /// Returns what each zone in `view` has reported about Gateway API objects.
+    pub(crate) fn zone_objects(&self, view: &View) -> BTreeMap<String, ZoneObjects> {
+        let aggregate = self.lock();
+        let names = view.list(Zone::DESCRIPTOR.name).map(|zone| &zone.key.name);
+        let zones = names.map(|name| (name.clone(), aggregate.zone_objects(name)));
+        zones.collect()
+    }
+
     /// Returns whether this node currently receives status from `node`, or `None` before the first
     /// attempt.
     pub(crate) fn is_peer_connected(&self, node: &str) -> Option<bool> {
@@ -255,6 +269,7 @@ impl SharedStatus {
             let view = store.view();
             let exists = |zone: &str| view.get(&ResourceKey::of::<Zone>("", zone)).is_some();
             self.lock().forget_deleted_zones(exists);
+            self.traffic.forget_deleted_zones(exists);
         }
     }
 
@@ -287,8 +302,14 @@ impl SharedStatus {
 
     /// Returns the current change counter and the update for a peer that is at `counter`. A
     /// `counter` of 0 yields the full status.
-    fn changes_since(&self, counter: u64) -> (u64, NodeStatus) {
-        let (latest, zones) = self.lock().local_changes_since(counter);
+    fn changes_since(&self, counter: u64, sent: &mut SentStatuses) -> (u64, NodeStatus) {
+        let aggregate = self.lock();
+        let (latest, zones) = aggregate.local_changes_since(counter);
+        let names = zones.iter().map(|state| &state.zone);
+        let gateway_api = names
+            .filter_map(|zone| Some((zone.clone(), aggregate.object_changes(zone, sent)?)))
+            .collect();
+        drop(aggregate);
         let (version, max_cluster_version) = self.node_versions(&self.node);
         let status = NodeStatus {
             node: self.node.to_string(),
@@ -296,6 +317,7 @@ impl SharedStatus {
             zones,
             version,
             max_cluster_version,
+            gateway_api,
         };
         (latest, status)
     }
@@ -320,8 +342,9 @@ impl StatusPeer for SharedStatus {
     ) -> Result<Response<Self::WatchStatusStream>, Status> {
         let shared = self.clone();
         let changes = WatchStream::new(self.local_changes.subscribe());
+        let mut sent = SentStatuses::new();
         let updates = changes.scan(0, move |counter, ()| {
-            let (latest, status) = shared.changes_since(*counter);
+            let (latest, status) = shared.changes_since(*counter, &mut sent);
             *counter = latest;
             std::future::ready(Some(Ok(status)))
         });
@@ -337,6 +360,40 @@ mod tests {
     use torii_telemetry::metrics::Metrics;
 
     use super::*;
+
+    #[test]
+    fn peer_receives_only_the_changed_statuses_of_gateway_api_objects() {
+        use torii_proto::torii::status::v1::{GatewayApiObject, GatewayApiReport};
+
+        let [local, peer] = ["n1", "n2"].map(|it| SharedStatus::new(it, CancellationToken::new()));
+        local.record_connect("east", Connection::default());
+        let (mut counter, mut sent) = (0, SentStatuses::new());
+        let mut report = |sequence, objects: &[(&str, &str)]| {
+            let objects = objects.iter().map(|(name, status)| GatewayApiObject {
+                name: (*name).to_owned(),
+                status: status.as_bytes().to_vec(),
+                ..GatewayApiObject::default()
+            });
+            let report = ZoneReport {
+                sequence,
+                gateway_api: Some(GatewayApiReport {
+                    objects: objects.collect(),
+                    ..GatewayApiReport::default()
+                }),
+                ..ZoneReport::default()
+            };
+            local.apply_report("east", report);
+            let status;
+            (counter, status) = local.changes_since(counter, &mut sent);
+            let count = status.gateway_api["east"].objects.len();
+            peer.apply_peer_status(status);
+            let known = peer.lock().zone_objects("east").objects.statuses.len();
+            (count, known)
+        };
+        assert_eq!(report(1, &[("a", "{}"), ("b", "{}")]), (2, 2));
+        assert_eq!(report(2, &[]), (0, 2));
+        assert_eq!(report(3, &[("a", "")]), (1, 1));
+    }
 
     #[test]
     fn zone_token_expiry_is_exported_only_while_zone_is_connected() {

@@ -38,7 +38,13 @@ pub(crate) async fn watch_peers(store: Store, shared: SharedStatus, dialer: Dial
         }
         for (name, address) in desired {
             let member = Member::new(&name, &address);
-            let subscribe = || shared.clone().watch_peer(member, dialer.clone());
+            let subscribe = || {
+                let traffic = shared
+                    .traffic
+                    .clone()
+                    .watch_peer(member.clone(), dialer.clone());
+                future::join(shared.clone().watch_peer(member, dialer.clone()), traffic).map(drop)
+            };
             subscriptions
                 .entry((name, address))
                 .or_insert_with(|| subscribe().boxed());

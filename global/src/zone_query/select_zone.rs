@@ -57,6 +57,7 @@ impl ProxyQuerySource for ZoneQueryRouter {
                 (mesh, proxy)
             }
             Subject::Config(target) => (target.mesh.clone(), target.name.clone()),
+            Subject::Routes(target) => (target.mesh.clone(), target.name.clone()),
             Subject::Admin(target) => (target.mesh.clone(), target.name.clone()),
             Subject::KeyUsers(_) | Subject::Connection(_) => {
                 return Err(Problem::internal(ERROR_TITLE));
@@ -129,6 +130,10 @@ fn with_zone_local_name(subject: Subject, name: &str) -> Subject {
         Subject::Config(mut target) => {
             name.clone_into(&mut target.name);
             Subject::Config(target)
+        }
+        Subject::Routes(mut target) => {
+            name.clone_into(&mut target.name);
+            Subject::Routes(target)
         }
         Subject::Admin(mut target) => {
             name.clone_into(&mut target.name);

@@ -186,7 +186,7 @@ async fn forward_store_events(
     let load = || {
         let (view, mut snapshot) = zones.encoder.snapshot(variant, &cluster_id);
         let zone_view = ZoneView::for_zone(observer.zone, variant, &view);
-        zone_view.adapt_snapshot(&mut snapshot);
+        zone_view.adapt_snapshot(&view, &mut snapshot);
         if is_adopted {
             // The operator accepted the replacement of all kinds. A kind that stayed back would be
             // deleted later and unnoticed, by the first resource of that kind.

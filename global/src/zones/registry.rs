@@ -22,6 +22,8 @@ pub(crate) enum Direction {
     ZoneToGlobal,
     /// Status reports.
     Status,
+    /// Traffic reports.
+    Traffic,
     /// Queries to the zone: all of them, or those for one Envoy admin page of a Kuma zone.
     Queries(Option<AdminPage>),
 }

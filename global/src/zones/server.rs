@@ -25,6 +25,7 @@ use torii_proto::torii::status::v1::zone_status_server::{ZoneStatus, ZoneStatusS
 use torii_proto::torii::status::v1::{
     AttestRequest, AttestResponse, Query, QueryResult, ReportAck, ZoneReport,
 };
+use torii_proto::torii::traffic::v1::zone_traffic_server::ZoneTrafficServer;
 use torii_runtime::RejectionLog;
 
 use super::authn::{AuthenticatedZone, authorize_kds, name_conflict_status};
@@ -33,6 +34,7 @@ use super::query_stream::{QueryProtocol, ToriiQueryProtocol};
 use super::registry::{Direction, StreamRegistration};
 use super::state::KdsServerState;
 use super::{attestation, query_stream, status_stream, sync_service};
+use crate::status::traffic::MAX_TRAFFIC_BYTES;
 
 impl KdsServerState {
     /// Returns the zone that the authentication middleware attached to the request, after checking
@@ -84,8 +86,12 @@ pub(crate) fn router(zones: &KdsServerState) -> Router {
     let status = ZoneStatusServer::new(zones.clone())
         .accept_compressed(CompressionEncoding::Gzip)
         .max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let traffic = ZoneTrafficServer::new(zones.clone())
+        .accept_compressed(CompressionEncoding::Gzip)
+        .max_decoding_message_size(MAX_TRAFFIC_BYTES);
     let services = Routes::new(global)
         .add_service(status)
+        .add_service(traffic)
         .prepare()
         .into_axum_router()
         .merge(sync_service::router(zones));

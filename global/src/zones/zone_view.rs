@@ -8,6 +8,7 @@ use torii_kds::services::{SERVICE_INSIGHT, ServiceInsights};
 use torii_resource::KindName;
 use torii_store::{Batch, View};
 
+use super::gateway_api_filter::GatewayApiFilter;
 use super::ingress_filter::RemoteZoneFilter;
 use super::scope_filter::{ExcludedResources, is_filtered_by_need};
 
@@ -17,6 +18,7 @@ pub(super) struct ZoneView {
     variant: Variant,
     remote_zones: RemoteZoneFilter,
     excluded: ExcludedResources,
+    gateway_api: GatewayApiFilter,
     /// The part of both filters that changes only with a full snapshot. It applies to the shared
     /// entries without copying them.
     hidden: Arc<HiddenEntries>,
@@ -37,6 +39,7 @@ impl ZoneView {
             }),
             remote_zones,
             excluded,
+            gateway_api: GatewayApiFilter::for_zone(zone, view),
             services: (!variant.is_torii())
                 .then(|| ServiceInsights::from_resources(variant, view.iter())),
         }
@@ -46,12 +49,14 @@ impl ZoneView {
     /// which requires a new full snapshot. `view` must include the batch.
     pub(super) fn apply_batch(&mut self, batch: &Batch, view: &View) -> bool {
         self.remote_zones.is_invalidated_by(batch)
+            || self.gateway_api.is_invalidated_by(batch, view)
             || self.excluded.apply_batch(self.variant, batch, view)
     }
 
     /// Removes the entries that the zone does not receive from a full snapshot, and adds the
     /// generated ones.
-    pub(super) fn adapt_snapshot(&self, snapshot: &mut FullSnapshot) {
+    pub(super) fn adapt_snapshot(&self, view: &View, snapshot: &mut FullSnapshot) {
+        self.gateway_api.adapt_snapshot(view, snapshot);
         for (kind, entries) in &mut snapshot.types {
             *entries = std::mem::take(entries).hiding(&self.hidden);
             if is_filtered_by_need(kind) {
@@ -72,6 +77,7 @@ impl ZoneView {
     /// Like [`adapt_snapshot`](Self::adapt_snapshot), for the changes of a batch that has already
     /// been passed to [`apply_batch`](Self::apply_batch).
     pub(super) fn adapt_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
+        self.gateway_api.adapt_changes(batch, changed);
         for (kind, changes) in &mut changed.types {
             changes.upserts.retain(|entry| !self.hidden.contains(entry));
             self.excluded.filter_entries(kind, &mut changes.upserts);

@@ -75,19 +75,22 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
 }
 
 fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
-    let path = |key| {
-        let path = text_field(metadata, &[key]);
+    let path = |keys: &[&str]| {
+        let path = text_field(metadata, keys);
         (!path.is_empty() && !path.contains(char::is_control)).then(|| Arc::from(path))
     };
     let port = text_field(metadata, &["dataplane.admin.port"]).parse().ok();
     let port = port.filter(|port| *port > 0).map(AdminAddress::Port);
-    let files = path("metricsCertPath").zip(path("metricsKeyPath"));
+    let files = path(&["metricsCertPath"]).zip(path(&["metricsKeyPath"]));
     AgentTelemetry {
-        admin: path("torii.adminSocket").map(AdminAddress::Socket).or(port),
+        admin: path(&["torii.adminSocket"])
+            .map(AdminAddress::Socket)
+            .or(port),
         host_ip: text_field(metadata, &["dynamicMetadata", "HOST_IP"])
             .parse()
             .ok(),
         certificate: files.map(|(chain, key)| CertificateFiles { chain, key }),
+        traffic_pipe: path(&["dynamicMetadata", "torii.trafficPipe"]),
     }
 }
 

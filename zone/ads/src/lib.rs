@@ -28,7 +28,8 @@
 //!
 //! let mut snapshot = XdsSnapshot::new();
 //! snapshot.insert(TypeUrl::Cluster, XdsResource::new("backend", &Cluster::default()));
-//! let desired = DesiredConfig { revision: Revision(7), snapshot: Arc::new(snapshot) };
+//! let (revision, local_revision) = (Revision(7), Revision(3));
+//! let desired = DesiredConfig { revision, local_revision, snapshot: Arc::new(snapshot) };
 //! let actions = session.handle(SessionEvent::Desired(Arc::new(desired)));
 //! let Some(SessionAction::Send(response)) = actions.first() else {
 //!     panic!("a new cluster is sent immediately");

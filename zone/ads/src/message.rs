@@ -14,6 +14,9 @@ pub struct DesiredConfig {
     /// Global revision that the configuration was rendered from. This is the revision that gets
     /// acknowledged.
     pub revision: Revision,
+    /// Revision of the zone's own store that the configuration was rendered from. Unlike
+    /// `revision`, it also advances with changes that are written in the zone.
+    pub local_revision: Revision,
     /// All xDS resources rendered for the proxy.
     pub snapshot: Arc<XdsSnapshot>,
 }

@@ -145,6 +145,7 @@ mod tests {
         for _ in 0..2 {
             let desired = DesiredConfig {
                 revision: Revision(7),
+                local_revision: Revision::ZERO,
                 snapshot: Arc::new(XdsSnapshot::new()),
             };
             times.on_desired(desired.revision);

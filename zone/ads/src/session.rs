@@ -71,6 +71,8 @@ pub struct Session {
     may_have_scopes: bool,
     /// The listeners that changed since the configuration was last fully sent.
     changed_listeners: BTreeSet<Arc<str>>,
+    /// The same for scoped routes.
+    changed_scopes: BTreeSet<Arc<str>>,
 }
 
 impl Session {
@@ -90,6 +92,7 @@ impl Session {
             subscription_limit_exceeded: false,
             may_have_scopes: false,
             changed_listeners: BTreeSet::new(),
+            changed_scopes: BTreeSet::new(),
         }
     }
 
@@ -119,6 +122,14 @@ impl Session {
     /// Returns the proxy's sync progress.
     pub fn progress(&self) -> &ProxyProgress {
         &self.progress
+    }
+
+    /// Returns the [`DesiredConfig::local_revision`] of the desired configuration if Envoy has
+    /// ACKed all of it.
+    pub(crate) fn applied(&self) -> Option<torii_resource::Revision> {
+        let is_in_sync = !self.progress.pending && self.progress.rejections.is_empty();
+        let desired = self.desired.as_ref().filter(|_| is_in_sync)?;
+        Some(desired.local_revision)
     }
 
     /// Returns whether the proxy subscribed to more names than a real Envoy would. The caller must
@@ -185,6 +196,14 @@ impl Session {
                     };
                     self.may_have_scopes |= listener.scoped;
                     self.changed_listeners.insert(name.clone());
+                }
+            }
+            if type_url == TypeUrl::ScopedRoute {
+                for name in &changed {
+                    match snapshot.get(type_url, name) {
+                        Some(_) => self.changed_scopes.insert(name.clone()),
+                        None => self.changed_scopes.remove(name),
+                    };
                 }
             }
             if !changed.is_empty() {

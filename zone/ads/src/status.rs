@@ -23,6 +23,8 @@ pub struct ProxyStatus {
     pub sent: Revision,
     /// Newest revision that Envoy has ACKed completely.
     pub acknowledged: Revision,
+    /// Local revision of the newest configuration with which Envoy was in sync on this stream.
+    pub applied: Option<Revision>,
     /// Whether any resource is still unsent or unacknowledged.
     pub pending: bool,
     /// Resources of the current configuration that Envoy NACKed, with its error details.
@@ -286,6 +288,11 @@ impl ProxyReporter {
     /// Records the version of the proxy's agent.
     pub(crate) fn set_agent_version(&self, version: String) {
         self.modify(|status| status.agent_version = version);
+    }
+
+    /// Records that Envoy is in sync with the configuration of a local revision.
+    pub(crate) fn set_applied(&self, local_revision: Revision) {
+        self.modify(|status| status.applied = Some(local_revision));
     }
 
     fn set_progress(&self, progress: ProxyProgress) {

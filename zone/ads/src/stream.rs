@@ -70,6 +70,8 @@ struct StreamState<W: XdsProtocol> {
     session: Session,
     timers: BTreeSet<(Instant, Timer)>,
     times: StageTimes,
+    /// The last reported `ProxyStatus::applied`.
+    applied: Option<torii_resource::Revision>,
 }
 
 /// Why a stream ended.
@@ -136,6 +138,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
             session: Session::new(W::VARIANT),
             timers: BTreeSet::new(),
             times: StageTimes::default(),
+            applied: None,
         };
         self.desired.mark_changed();
         let message = std::mem::take(&mut *first);
@@ -266,6 +269,11 @@ impl<W: XdsProtocol> StreamDriver<W> {
             }
         }
         state.times.on_progress(state.session.progress());
+        if let Some(applied) = state.session.applied()
+            && state.applied.replace(applied) != Some(applied)
+        {
+            self.reporter.set_applied(applied);
+        }
         if state.session.exceeds_subscription_limit() {
             return Err(Status::resource_exhausted(
                 "subscription limit exceeded: the proxy requested too many resource names",

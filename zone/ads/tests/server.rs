@@ -102,6 +102,7 @@ impl Fixture {
         snapshot.insert(TypeUrl::Cluster, resource);
         let desired = Some(Arc::new(DesiredConfig {
             revision: Revision(5),
+            local_revision: Revision::ZERO,
             snapshot: Arc::new(snapshot),
         }));
         let admission = Arc::new(FakeAdmission {

@@ -25,7 +25,7 @@ const MAX_STEM_LEN: usize = 98;
 /// Time allowed for sending the remaining lines after Envoy exits.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Read buffer size in bytes, equal to the default capacity of a Linux pipe.
-const READ_BUFFER_BYTES: usize = 64 * 1024;
+pub(crate) const READ_BUFFER_BYTES: usize = 64 * 1024;
 
 /// The access log pipe and its reader. Dropping it stops the reader and removes the pipe.
 #[derive(Debug)]
@@ -97,14 +97,14 @@ fn pipe_path(dir: &Path, proxy: &StartingProxy) -> io::Result<PathBuf> {
 }
 
 #[cfg(target_os = "linux")]
-fn create_fifo(path: &Path) -> io::Result<()> {
+pub(crate) fn create_fifo(path: &Path) -> io::Result<()> {
     use rustix::fs::{CWD, Mode, mkfifoat};
 
     Ok(mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR)?)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn create_fifo(_path: &Path) -> io::Result<()> {
+pub(crate) fn create_fifo(_path: &Path) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -52,7 +52,7 @@ impl EnvoyAdmin {
     /// # Errors
     /// Fails if the admin request fails.
     pub(crate) async fn downstream_load(&self) -> io::Result<DownstreamLoad> {
-        let path = "/stats?filter=downstream_(rq|cx)_(active|total)$";
+        let path = "/stats?filter=downstream_((rq|cx)_(active|total)|sess_rx_datagrams)$";
         Ok(DownstreamLoad::parse(&self.get(path).await?))
     }
 

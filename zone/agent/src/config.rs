@@ -198,6 +198,19 @@ pub struct AgentFlags {
     )]
     pub(crate) dns_enabled: Option<bool>,
 
+    /// Count the requests of a gateway, for `torii top`, the console and the zone's metrics
+    #[arg(
+        long,
+        value_name = "BOOL",
+        env = "TORII_DP_TRAFFIC_COUNTERS",
+        default_value_t = true,
+        action = clap::ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub(crate) traffic_counters: bool,
+
     /// Port of the DNS proxy, on 127.0.0.1 and ::1
     #[arg(
         long,

@@ -18,7 +18,7 @@ const IDLE_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) struct DownstreamLoad {
     /// Active HTTP requests plus active non-HTTP connections.
     pub(crate) active: u64,
-    /// Total requests and connections since Envoy started.
+    /// Total requests, connections and datagrams since Envoy started.
     pub(crate) total: u64,
 }
 
@@ -26,6 +26,8 @@ impl DownstreamLoad {
     /// Parses Envoy's `name: value` statistics.
     pub(crate) fn parse(statistics: &str) -> Self {
         let mut sums: BTreeMap<(bool, &str), u64> = BTreeMap::new();
+        // A UDP session lasts until it times out, so only datagrams count.
+        let mut datagrams = 0;
         for line in statistics.lines() {
             let Some((name, value)) = line.split_once(": ") else {
                 continue;
@@ -37,10 +39,13 @@ impl DownstreamLoad {
             let is_admin = matches!(scope, "http.admin" | "listener.admin");
             // Listener statistics are repeated per worker.
             let is_per_thread = scope.contains(".worker_") || scope.ends_with(".main_thread");
+            let value: u64 = value.trim().parse().unwrap_or_default();
+            if stat == "downstream_sess_rx_datagrams" {
+                datagrams += value;
+            }
             if is_admin || is_per_thread || !(is_listener || scope.starts_with("http.")) {
                 continue;
             }
-            let value: u64 = value.trim().parse().unwrap_or_default();
             *sums.entry((is_listener, stat)).or_default() += value;
         }
         let sum = |is_listener, stat| sums.get(&(is_listener, stat)).copied().unwrap_or_default();
@@ -48,7 +53,7 @@ impl DownstreamLoad {
             sum(true, "downstream_cx_active").saturating_sub(sum(false, "downstream_cx_active"));
         Self {
             active: sum(false, "downstream_rq_active") + not_http,
-            total: sum(false, "downstream_rq_total") + sum(true, "downstream_cx_total"),
+            total: sum(false, "downstream_rq_total") + sum(true, "downstream_cx_total") + datagrams,
         }
     }
 }
@@ -136,6 +141,12 @@ listener.127.0.0.1_5432.downstream_cx_active: 4
 cluster.x.upstream_cx_active: 9
 nonsense
 ";
+
+    #[test]
+    fn datagrams_count_as_activity_but_not_as_active() {
+        let load = DownstreamLoad::parse("udp.edge.downstream_sess_rx_datagrams: 5\n");
+        assert_eq!((load.active, load.total), (0, 5));
+    }
 
     #[test]
     fn non_http_connections_count_as_active() {

@@ -51,6 +51,8 @@ impl EnvoyOptions {
         let available = || available_parallelism().map_or(1, NonZero::get).to_string();
         let count = self.concurrency.map(|count| count.to_string());
         add(["--concurrency", &count.unwrap_or_else(available)]);
+        // The default of 10 s would delay the traffic counters.
+        add(["--file-flush-interval-msec", "250"]);
         arguments.push("--disable-hot-restart".into());
         arguments
     }
@@ -200,7 +202,7 @@ mod tests {
         assert_eq!(
             text(options),
             "--config-path /w/bootstrap.yaml --drain-time-s 30 --drain-strategy immediate --log-level warn \
-             --concurrency 2 --disable-hot-restart"
+             --concurrency 2 --file-flush-interval-msec 250 --disable-hot-restart"
         );
     }
 

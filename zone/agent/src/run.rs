@@ -13,8 +13,9 @@ use crate::host_check;
 use crate::{
     AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
     LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessPort, ShutdownPlan,
-    SocketDir, SocketPaths, StartingProxy, WorkDir, XdsProxy, ZoneCredentials, fetch_bootstrap,
-    find_envoy, patch_bootstrap, read_input_async, read_version, supervise, wait_for_port,
+    SocketDir, SocketPaths, StartingProxy, TrafficCounter, WorkDir, XdsProxy, ZoneCredentials,
+    fetch_bootstrap, find_envoy, patch_bootstrap, read_input_async, read_version, supervise,
+    wait_for_port,
 };
 use torii_runtime::process::Launcher;
 
@@ -40,6 +41,9 @@ impl AgentFlags {
         let code = supervise(command, &prepared.shutdown, &mut signals).await?;
         if let Some(logs) = prepared.access_logs {
             logs.finish().await;
+        }
+        if let Some(traffic) = prepared.traffic {
+            traffic.finish().await;
         }
         drop(prepared.work_dir);
         Ok(code)
@@ -100,6 +104,17 @@ impl AgentFlags {
         if let Some(logs) = &access_logs {
             request = request.with_access_log_pipe(absolute_path(logs.path()));
         }
+        let mut traffic = self
+            .traffic_counters
+            .then(|| start_traffic_counter(sockets.dir()))
+            .flatten();
+        if let Some(traffic) = &traffic {
+            let metadata = &mut request.dynamic_metadata;
+            metadata.insert(
+                "torii.trafficPipe".to_owned(),
+                absolute_path(traffic.path()),
+            );
+        }
         if dns_server.is_some() {
             request = request.with_dns();
         }
@@ -137,6 +152,9 @@ impl AgentFlags {
             source: io::Error::other(error),
         })?;
         xds_proxy.offer_admin_api(&request, EnvoyAdmin::new(&admin));
+        if let Some(traffic) = &mut traffic {
+            traffic.report_to(xds_proxy.channel(), request.node());
+        }
         let local_services = (dns_server.is_some() || proxy.outbound_port.is_some()).then(|| {
             LocalServices::start(LocalServicesConfig {
                 server: dns_server,
@@ -164,6 +182,7 @@ impl AgentFlags {
             bootstrap: sockets.write("bootstrap.yaml", bootstrap.as_bytes())?,
             envoy,
             access_logs,
+            traffic,
             shutdown: ShutdownPlan {
                 xds_proxy,
                 local_services,
@@ -283,6 +302,7 @@ struct PreparedProxy {
     envoy: PathBuf,
     bootstrap: PathBuf,
     access_logs: Option<AccessLogs>,
+    traffic: Option<TrafficCounter>,
     shutdown: ShutdownPlan,
     _readiness: Option<ReadinessPort>,
     // Held until Envoy exits because dropping these removes the temporary directories.
@@ -295,6 +315,14 @@ fn start_access_logs(dir: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
     let started = AccessLogs::start(dir, proxy);
     let started = started.inspect_err(|error| {
         tracing::warn!(%error, "failed to create the access log pipe; TCP logging backends will receive no logs");
+    });
+    started.ok()
+}
+
+/// Starts the traffic pipe. Failure is not fatal because Envoy can run without it.
+fn start_traffic_counter(dir: &Path) -> Option<TrafficCounter> {
+    let started = TrafficCounter::start(dir).inspect_err(|error| {
+        tracing::warn!(%error, "failed to create the traffic pipe; this proxy's requests will not be counted");
     });
     started.ok()
 }

@@ -7,6 +7,7 @@
 
 mod admin_stream;
 mod body;
+mod channel;
 mod load_reports;
 
 use std::convert::Infallible;
@@ -36,6 +37,7 @@ use torii_client::{ClientError, root_cause, tls_config};
 use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, ZoneCredentials};
 
 use body::{RequestStream, ResponseStream};
+pub(crate) use channel::ZoneChannel;
 use load_reports::EnrichedLoadReports;
 
 /// HTTP/2 ping interval in both directions. It matches the zone's own, so that the agent does not
@@ -105,8 +107,13 @@ impl XdsProxy {
 
     /// Lets the zone read the statistics, clusters and config dump of `proxy` from `admin`.
     pub(crate) fn offer_admin_api(&mut self, proxy: &ProxyRequest, admin: EnvoyAdmin) {
-        let (forwarder, node) = (Arc::clone(&self.forwarder), admin_stream::node(proxy));
+        let (forwarder, node) = (Arc::clone(&self.forwarder), proxy.node());
         self.tasks.spawn(admin_stream::run(forwarder, node, admin));
+    }
+
+    /// Returns a channel for the agent's own streams.
+    pub(crate) fn channel(&self) -> ZoneChannel {
+        ZoneChannel(Arc::clone(&self.forwarder))
     }
 
     /// Closes the streams gracefully, which makes the zone deregister the proxy, and rejects new

@@ -12,7 +12,7 @@ use torii_ir::{self as ir, Action, HostRewrite, PathMatch, PathRewrite, Redirect
 
 use crate::backend::{self, BackendFailure};
 use crate::headers::Headers;
-use crate::{header_mutation, limits};
+use crate::{cors, header_mutation, limits};
 
 /// A matched route and the nodes that contain it.
 pub(crate) struct MatchedRoute<'a> {
@@ -46,6 +46,11 @@ impl MatchedRoute<'_> {
             Action::Forward(forward) => {
                 RequestOutcome::Forwarded(self.forward(forward, headers, notes))
             }
+            Action::Fail(failed) => RequestOutcome::Answered(LocalReply {
+                by: ResponseSource::Route,
+                response_edits: self.response_edits(headers),
+                ..LocalReply::by_envoy(failed.status, &failed.reason)
+            }),
         }
     }
 
@@ -76,10 +81,21 @@ impl MatchedRoute<'_> {
     /// Returns the response header mutations. `headers` are the request headers at the time of the
     /// response.
     fn response_edits(&self, headers: &Headers) -> Vec<EditTrace> {
-        let levels = [&self.host.response, &self.route.rule.response].into_iter();
-        levels
+        let own = self.first_backend_edits();
+        let own = own.map_or(&self.route.rule.response, |edits| &edits.response);
+        let cors = self.route.cors().into_iter();
+        [&self.host.response, own]
+            .into_iter()
             .flat_map(|edits| header_mutation::evaluate_response(edits, headers))
+            .chain(cors.flat_map(|rules| cors::response_edits(rules, headers)))
             .collect()
+    }
+
+    fn first_backend_edits(&self) -> Option<&ir::BackendEdits> {
+        match &self.route.rule.action {
+            Action::Forward(forward) => forward.backends.first()?.edits.as_deref(),
+            Action::Redirect(_) | Action::Fail(_) => None,
+        }
     }
 
     /// With several backends, the explanation shows the request that the first one receives.
@@ -103,7 +119,9 @@ impl MatchedRoute<'_> {
             value: tags.map(ToString::to_string),
         }];
         header_mutation::apply(&request_edits, headers);
-        let rule_edits = header_mutation::evaluate_request(&self.route.rule.request, headers);
+        let own = self.first_backend_edits();
+        let own = own.map_or(&self.route.rule.request, |edits| &edits.request);
+        let rule_edits = header_mutation::evaluate_request(own, headers);
         header_mutation::apply(&rule_edits, headers);
         notes.extend(rule_edits.iter().filter_map(skipped_edit_note));
         request_edits.extend(rule_edits);
@@ -113,9 +131,18 @@ impl MatchedRoute<'_> {
             host.clone_into(&mut headers.authority);
         }
         headers.path = rewrite_path(self.route, &headers.path);
+        notes.extend(forward.mirrors.iter().skip(1).map(|mirror| {
+            let MirrorTrace {
+                service,
+                percentage,
+                ..
+            } = self.mirror_trace(mirror);
+            format!("{percentage}% of the requests are also mirrored to {service}")
+        }));
         let problem = |failure| {
             let (status, reason, headers) = match failure {
                 // Envoy sends this response before it mutates the request.
+                BackendFailure::NoCluster(reason) if forward.grpc => (503, reason, &original),
                 BackendFailure::NoCluster(reason) => (500, reason, &original),
                 BackendFailure::NoEndpoints(reason) => (503, reason, &*headers),
             };

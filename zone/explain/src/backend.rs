@@ -28,6 +28,10 @@ pub(crate) fn traces(
         let trace = share(name, backend.weight, total);
         let Some(cluster) = gateway.clusters.get(name) else {
             let (service, reason) = match backend.target {
+                Target::Invalid if gateway.is_gateway_api() => (
+                    "",
+                    "the backend reference is invalid; see the status of the route",
+                ),
                 Target::Invalid => (
                     "",
                     "the backend cannot be resolved because it has no service tag",
@@ -87,7 +91,7 @@ pub(crate) fn endpoints<'a>(
 ) -> impl Iterator<Item = &'a ir::Endpoint> {
     let external = match &cluster.upstream {
         Upstream::External { endpoints, .. } => &endpoints[..],
-        Upstream::Mesh { .. } => &[],
+        Upstream::Mesh { .. } | Upstream::Service { .. } => &[],
     };
     let in_mesh = in_mesh
         .into_iter()

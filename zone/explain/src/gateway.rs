@@ -9,7 +9,7 @@ use torii_ir::{self as ir, Action, Fallback, PatchTarget, Traffic};
 
 use crate::action::{self, MatchedRoute};
 use crate::select::{self, Selected};
-use crate::{backend, normalize};
+use crate::{backend, cors, normalize};
 
 /// The nodes of the IR that a request reaches.
 #[derive(Debug, Default)]
@@ -91,7 +91,21 @@ fn evaluate_connection<'a>(
                 rate.connections, rate.interval, rate.source.resource
             )
         }));
+    explanation
+        .notes
+        .extend(chain.client_validation.as_ref().map(client_validation_note));
     match &chain.traffic {
+        Traffic::Closed(reason) => RequestOutcome::Closed {
+            reason: (*reason).to_owned(),
+        },
+        Traffic::Udp(route) => {
+            let note = "this is a UDP listener: it forwards datagrams and refuses TCP connections";
+            explanation.notes.push(note.to_owned());
+            reached.backends = std::slice::from_ref(route);
+            RequestOutcome::Connected {
+                backends: backend::traces(gateway, reached.backends, backend::closed_connection),
+            }
+        }
         Traffic::Tcp(route) => {
             reached.backends = &route.backends;
             RequestOutcome::Connected {
@@ -121,7 +135,7 @@ fn evaluate_request<'a>(
         Err(reply) => return RequestOutcome::Answered(reply),
     };
     explanation.request.path.clone_from(&headers.path);
-    let Selected { step, value: found } = select::host(&headers.authority, &table.hosts);
+    let Selected { step, value: found } = select::host(&headers.authority, table);
     explanation.virtual_host = step;
     let Some(host) = found else {
         return not_found("no virtual host matches the hostname");
@@ -161,6 +175,12 @@ fn evaluate_request<'a>(
         return not_found("no route in the virtual host matches");
     };
     reached.route = Some(route);
+    if let Some(reply) = route
+        .cors()
+        .and_then(|rules| cors::preflight_reply(rules, &headers))
+    {
+        return RequestOutcome::Answered(reply);
+    }
     if let Action::Forward(forward) = &route.rule.action {
         reached.backends = &forward.backends;
     }
@@ -171,6 +191,18 @@ fn evaluate_request<'a>(
         route,
     };
     matched.evaluate(&mut headers, &mut explanation.notes)
+}
+
+fn client_validation_note(validation: &ir::ClientVerification) -> String {
+    let note = match validation.insecure_fallback {
+        true => {
+            "the listener asks for a client certificate, but also accepts an invalid one or none"
+        }
+        false => {
+            "the TLS handshake fails unless the client presents a certificate from a CA in spec.tls.frontend of the Gateway"
+        }
+    };
+    note.to_owned()
 }
 
 fn not_found(reason: &str) -> RequestOutcome {

@@ -16,6 +16,7 @@
 mod action;
 mod backend;
 mod certificate;
+mod cors;
 mod gateway;
 mod header_mutation;
 mod header_value;
@@ -27,6 +28,7 @@ mod observations;
 mod outbound;
 mod pattern;
 mod query;
+mod route_list;
 mod select;
 mod telemetry;
 #[cfg(test)]
@@ -37,4 +39,5 @@ mod view;
 
 pub use observations::{EndpointFailure, Observations};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
+pub use route_list::list_routes;
 pub use view::{GatewaySelectorError, explain, explain_observed, select_gateway};

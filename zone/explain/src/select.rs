@@ -8,7 +8,7 @@ use torii_api_types::explain::{
     Choice, GatewayRequest, RequestOutcome, RouteChoice, RouteStep, TraceStep, default_port,
     host_and_port,
 };
-use torii_ir::{Chain, DownstreamTls, Listener, Route, Traffic, VirtualHost};
+use torii_ir::{Chain, DownstreamTls, Listener, Route, RouteTable, Traffic, VirtualHost};
 
 use crate::headers::Headers;
 use crate::matching;
@@ -31,7 +31,11 @@ pub(crate) fn listener<'m>(
             .iter()
             .filter(|listener| !listener.chains.is_empty())
     };
-    let on_port = |number: u32| served().find(|candidate| candidate.port == number);
+    // A URL stands for TCP, so a UDP listener is selected only if its port has no other.
+    let on_port = |number: u32| {
+        let candidates = served().filter(|candidate| candidate.port == number);
+        candidates.min_by_key(|candidate| candidate.is_udp())
+    };
     let default = u32::from(default_port(request.tls));
     let (found, reason) = match request.port {
         Some(port) => (
@@ -44,8 +48,8 @@ pub(crate) fn listener<'m>(
                 format!("port {default} is the default for {}", request.scheme()),
             ),
             None => {
-                let mut same_scheme =
-                    served().filter(|candidate| uses_tls(candidate) == request.tls);
+                let mut same_scheme = served()
+                    .filter(|candidate| !candidate.is_udp() && uses_tls(candidate) == request.tls);
                 let only = same_scheme.next().filter(|_| same_scheme.next().is_none());
                 let reason = format!(
                     "no port was given, and this is the only {} listener",
@@ -56,7 +60,7 @@ pub(crate) fn listener<'m>(
         },
     };
     let others = served()
-        .filter(|candidate| found.is_none_or(|found| found.port != candidate.port))
+        .filter(|candidate| found.is_none_or(|found| found.name != candidate.name))
         .map(|candidate| {
             choice(
                 &candidate.name,
@@ -111,8 +115,8 @@ pub(crate) fn tls_mismatch(
         (true, _) if first.tls == DownstreamTls::Mesh => {
             "a cross-mesh listener accepts only mesh mTLS; use http://, because the client's sidecar encrypts the traffic itself"
         }
-        // A TCP listener accepts any payload.
-        (_, false) if matches!(first.traffic, Traffic::Tcp(_)) => return None,
+        // A TCP or UDP listener accepts any payload.
+        (_, false) if !matches!(first.traffic, Traffic::Http { .. }) => return None,
         (true, false) => "the client uses TLS, but the listener does not",
         (false, true) => "the listener requires TLS, but the client does not use it",
         _ => return None,
@@ -141,13 +145,15 @@ pub(crate) fn chain<'m>(request: &GatewayRequest, chains: &'m [Chain]) -> Select
 }
 
 /// Selects the virtual host by the Host header, lowercased and without the port.
-pub(crate) fn host<'m>(
-    authority: &str,
-    hosts: &'m [Arc<VirtualHost>],
-) -> Selected<'m, Arc<VirtualHost>> {
+pub(crate) fn host<'m>(authority: &str, table: &'m RouteTable) -> Selected<'m, VirtualHost> {
     let name = host_and_port(authority).0.to_ascii_lowercase();
     let subject = format!("host {}", truncated(&name));
-    select_by_domain(&name, &subject, hosts, |host| &host.domain)
+    let hosts: Vec<_> = table.all_hosts().collect();
+    let Selected { step, value } = select_by_domain(&name, &subject, &hosts, |host| &host.domain);
+    Selected {
+        step,
+        value: value.map(|host| &***host),
+    }
 }
 
 /// Ranks how specifically a pattern matches a name: an exact match first, then the longest
@@ -221,7 +227,12 @@ pub(crate) fn route<'m>(
                 notes.push(note);
             }
         }
-        let reason = match (matching::check(&route.matcher, headers), found) {
+        let is_match = matching::check(&route.matcher, headers).or_else(|reason| {
+            let preflight = route.preflight_match();
+            let is_preflight = preflight.is_some_and(|own| matching::check(&own, headers).is_ok());
+            is_preflight.then_some(()).ok_or(reason)
+        });
+        let reason = match (is_match, found) {
             (Ok(()), None) => {
                 found = Some(route);
                 step.chosen = Some(route_choice(route, "first match".to_owned()));

@@ -40,11 +40,13 @@ pub fn select_gateway(
     for id in index.proxies().filter(|id| matches_id(selector, id)) {
         let Some(view) = index.view(id) else { continue };
         let gateway = view.group.gateway.as_ref().map(|gateway| &gateway.key);
+        let api = view.group.api.as_ref().map(|api| &api.gateway.meta.key);
+        let gateway = gateway.or(api);
         let expected = selector.gateway.as_ref();
         if expected.is_some_and(|name| gateway.is_none_or(|key| key.name != *name)) {
             continue;
         }
-        let name = gateway.map(|key| format!("{}/{}", key.mesh, key.name));
+        let name = gateway.map(|key| format!("{}/{}", id.mesh, key.name));
         // A proxy without a MeshGateway matches only if it is selected by name.
         let Some(name) = name.or_else(|| selector.proxy.clone()) else {
             continue;
@@ -126,11 +128,7 @@ fn telemetry_notes(
 ) -> Vec<String> {
     let mut report = Diagnostics::default();
     let proxy = (translation.proxies).translate(&view.proxy, &[], ProxyHost::ASSUMED, &mut report);
-    let logs = proxy
-        .chain_logs
-        .get(&*chain.source.field)
-        .into_iter()
-        .flatten();
+    let logs = proxy.chain_logs.get(&chain.log_key()).into_iter().flatten();
     let is_http = matches!(chain.traffic, Traffic::Http { .. });
     // Only a MeshTrace has a collector of its own.
     let tracing = proxy

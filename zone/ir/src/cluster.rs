@@ -8,7 +8,8 @@ use torii_resource::CompactMap;
 use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
 
 use crate::{
-    Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretString, Source, Timeouts, is_default,
+    Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretName, SecretString, Source, Timeouts,
+    is_default,
 };
 
 /// A destination and the settings of connections to it.
@@ -50,12 +51,27 @@ impl Cluster {
     pub fn system_verified_endpoints(&self) -> impl Iterator<Item = &Endpoint> {
         let endpoints = match &self.upstream {
             Upstream::External { endpoints, .. } => &endpoints[..],
-            Upstream::Mesh { .. } => &[],
+            Upstream::Mesh { .. } | Upstream::Service { .. } => &[],
         };
         endpoints.iter().filter_map(|external| {
             let validation = external.tls.as_ref()?.validation.as_ref()?;
             validation.ca.is_none().then_some(&external.endpoint)
         })
+    }
+
+    /// Returns the TLS settings of a Service that is verified against the trust store of the proxy's
+    /// host.
+    pub fn system_verified_service(&self) -> Option<&ServiceTls> {
+        match &self.upstream {
+            Upstream::Service { tls, .. } => tls.as_deref().filter(|tls| tls.ca.is_none()),
+            Upstream::Mesh { .. } | Upstream::External { .. } => None,
+        }
+    }
+
+    /// Returns whether the cluster needs the trust store of the proxy's host.
+    pub fn needs_system_ca(&self) -> bool {
+        self.system_verified_endpoints().next().is_some()
+            || self.system_verified_service().is_some()
     }
 }
 
@@ -69,15 +85,13 @@ pub enum Protocol {
     Http2,
     /// Opaque bytes.
     Tcp,
+    /// Datagrams.
+    Udp,
 }
 
 /// How the endpoints of a cluster are reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "almost all clusters have the large variant"
-)]
 pub enum Upstream {
     /// Through other proxies. The endpoints are a separate node, because they change often.
     Mesh {
@@ -96,6 +110,37 @@ pub enum Upstream {
         #[serde(skip_serializing_if = "is_default")]
         ipv6: bool,
     },
+    /// Directly, at the endpoints of a Kubernetes Service, which are a separate node.
+    Service {
+        /// TLS to all endpoints. `None` means plaintext.
+        #[serde(skip_serializing_if = "is_default")]
+        tls: Option<Arc<ServiceTls>>,
+        /// mTLS to the endpoints that have the tag [`Endpoint::SIDECAR_TAG`].
+        #[serde(skip_serializing_if = "is_default")]
+        sidecar_tls: Option<MeshTls>,
+    },
+}
+
+/// TLS to the endpoints of a Service. Certificates are referenced by name, so that their rotation
+/// leaves the cluster and its connections intact.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceTls {
+    /// The BackendTLSPolicy.
+    pub source: Source,
+    /// At most 255 bytes.
+    pub sni: String,
+    /// The trusted CAs. `None` selects the trust store of the proxy's host.
+    pub ca: Option<SecretName>,
+    /// The server's certificate must have one of these names or of `uris`. Never both empty.
+    #[serde(skip_serializing_if = "is_default")]
+    pub dns_names: Vec<String>,
+    /// Accepted URI subject alternative names.
+    #[serde(skip_serializing_if = "is_default")]
+    pub uris: Vec<String>,
+    /// The certificate that the proxy presents.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client_certificate: Option<SecretName>,
 }
 
 /// mTLS to another proxy (gateway-xds §4.6).

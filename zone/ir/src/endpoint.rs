@@ -10,7 +10,7 @@ use torii_resource::tags::ZONE;
 
 use crate::{Localities, Source, is_default};
 
-/// The endpoints of a cluster in the mesh.
+/// The endpoints of a cluster in the mesh or of a Kubernetes Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoints {
@@ -44,6 +44,9 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
+    /// The tag, with the value `true`, of a Service's endpoint that has a sidecar.
+    pub const SIDECAR_TAG: &str = "torii.io/sidecar";
+
     /// Returns the zone of the target instances.
     pub fn zone(&self) -> Option<&str> {
         self.tags.get(ZONE)

@@ -36,7 +36,7 @@ pub struct Gateway {
     /// The clusters that routes reference, by name. A cluster that cannot be served is missing,
     /// and its requests fail with 500.
     pub clusters: OrdMap<Arc<str>, Arc<Cluster>>,
-    /// The endpoints of each cluster in the mesh, by cluster name.
+    /// The endpoints of each cluster in the mesh or of a Service, by cluster name.
     pub endpoints: OrdMap<Arc<str>, Arc<Endpoints>>,
     /// Listener certificates and CA bundles.
     #[serde(skip_serializing_if = "is_default")]
@@ -60,6 +60,12 @@ pub struct Gateway {
 }
 
 impl Gateway {
+    /// Returns whether the gateway resource is a Gateway of the Kubernetes Gateway API.
+    pub fn is_gateway_api(&self) -> bool {
+        let source = self.source.as_ref();
+        source.is_some_and(|source| source.resource.kind == "Gateway")
+    }
+
     /// Returns the patches of all policies, in the order in which they apply.
     pub fn all_patches(&self) -> impl Iterator<Item = &Patches> {
         self.proxy_patches.iter().chain(&self.patches)
@@ -67,20 +73,24 @@ impl Gateway {
 
     /// Returns the HTTP routes of all virtual hosts. A route occurs once for each of its hosts.
     pub fn routes(&self) -> impl Iterator<Item = &Route> {
-        let hosts = self.route_tables.values().flat_map(|table| &table.hosts);
+        let hosts = self
+            .route_tables
+            .values()
+            .flat_map(|table| table.all_hosts());
         hosts.flat_map(|host| &host.routes).map(|route| &**route)
     }
 
-    /// Returns the backends of all HTTP and TCP routes, with duplicates. Mirrors are not included.
+    /// Returns the backends of all HTTP, TCP and UDP routes, with duplicates. Mirrors are not included.
     pub fn backends(&self) -> impl Iterator<Item = &Backend> {
         let http = self.routes().flat_map(|route| match &route.rule.action {
             Action::Forward(forward) => &forward.backends[..],
-            Action::Redirect(_) => &[],
+            Action::Redirect(_) | Action::Fail(_) => &[],
         });
         let chains = self.listeners.iter().flat_map(|listener| &listener.chains);
         http.chain(chains.flat_map(|chain| match &chain.traffic {
             Traffic::Tcp(route) => &route.backends[..],
-            Traffic::Http { .. } => &[],
+            Traffic::Udp(backend) => std::slice::from_ref(backend),
+            Traffic::Http { .. } | Traffic::Closed(_) => &[],
         }))
     }
 
@@ -91,7 +101,7 @@ impl Gateway {
                 .iter()
                 .map(|external| &external.endpoint)
                 .collect(),
-            Some(Upstream::Mesh { .. }) | None => {
+            Some(Upstream::Mesh { .. } | Upstream::Service { .. }) | None => {
                 let in_mesh = self.endpoints.get(cluster).into_iter();
                 in_mesh.flat_map(|in_mesh| &in_mesh.endpoints).collect()
             }
@@ -116,7 +126,7 @@ pub struct Proxy {
     /// Tracing of HTTP requests.
     #[serde(skip_serializing_if = "is_default")]
     pub tracing: Option<Tracing>,
-    /// Further access logs of filter chains, by the field of [`Chain::source`].
+    /// Further access logs of filter chains, by [`Chain::log_key`].
     #[serde(skip_serializing_if = "is_default")]
     pub chain_logs: BTreeMap<String, Vec<AccessLog>>,
     /// The collectors that only this proxy's settings refer to.
@@ -132,9 +142,10 @@ impl Proxy {
     pub fn logs(&self, chain: &Chain) -> Vec<AccessLog> {
         let first = match chain.traffic {
             Traffic::Http { .. } => &self.http_log,
-            Traffic::Tcp(_) => &self.tcp_log,
+            Traffic::Tcp(_) | Traffic::Udp(_) => &self.tcp_log,
+            Traffic::Closed(_) => return Vec::new(),
         };
-        let others = self.chain_logs.get(&*chain.source.field).into_iter();
+        let others = self.chain_logs.get(&chain.log_key()).into_iter();
         first.iter().chain(others.flatten()).cloned().collect()
     }
 }

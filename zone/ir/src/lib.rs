@@ -17,6 +17,7 @@
 mod access;
 mod balancing;
 mod cluster;
+pub mod cors;
 mod diagnostics;
 mod endpoint;
 pub mod format;
@@ -31,6 +32,7 @@ mod patch;
 mod permission;
 mod retry;
 mod route;
+mod route_order;
 mod secret;
 mod source;
 mod telemetry;
@@ -44,8 +46,9 @@ pub use access::{AccessRule, AccessRules, ClientCondition, SpiffeIdPattern};
 pub use balancing::{Affinity, HashInput, HashKey, Localities, RequestHash};
 pub use cluster::{
     Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, OriginateTls, Protocol, SanMatch,
-    ServerValidation, TlsLimits, Upstream,
+    ServerValidation, ServiceTls, TlsLimits, Upstream,
 };
+pub use cors::CorsRules;
 pub use diagnostics::{Diagnostic, DiagnosticLocation, Diagnostics};
 pub use endpoint::{Endpoint, Endpoints, NoEndpointsReason};
 pub use gateway::{Gateway, Proxy};
@@ -55,7 +58,8 @@ pub use health::{
     OutlierDetection, Probe, ProbeRequest, SuccessRate,
 };
 pub use listener::{
-    Chain, ClientTimeouts, ConnectionRate, DownstreamTls, Listener, TcpRoute, Traffic,
+    Chain, ClientTimeouts, ClientVerification, ConnectionRate, DownstreamTls, Listener, TcpRoute,
+    Traffic,
 };
 pub use outbound::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
 pub use passthrough::{Passthrough, PassthroughRule, PassthroughTarget};
@@ -65,10 +69,11 @@ pub use patch::{
 pub use permission::{AllowedClients, ClientMatch};
 pub use retry::{HostSelection, RateLimitedBackOff, ResetHeader, RetryOptions};
 pub use route::{
-    Action, Backend, Fallback, Forward, HostRewrite, Mirror, PathRewrite, Redirect, RedirectPort,
-    RedirectStatus, Route, RouteId, RouteTable, Rule, Target, TieBreak, VirtualHost,
-    shadowed_routes,
+    Action, Backend, BackendEdits, ExactHosts, FailedRule, Fallback, Forward, HostRewrite, Mirror,
+    PathRewrite, Redirect, RedirectPort, RedirectStatus, Route, RouteId, RouteTable, Rule, Target,
+    TieBreak, VirtualHost, shadowed_routes,
 };
+pub use route_order::RouteOrder;
 pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};
 pub use source::{ResourceRef, Source, Sourced};
 pub use telemetry::{

@@ -23,6 +23,14 @@ pub struct Listener {
     pub chains: Vec<Chain>,
 }
 
+impl Listener {
+    /// Returns whether the port is a UDP port, which may have the same number as a TCP port.
+    pub fn is_udp(&self) -> bool {
+        let first = self.chains.first();
+        first.is_some_and(|chain| matches!(chain.traffic, Traffic::Udp(_)))
+    }
+}
+
 /// The handling of the connections that have one server name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -33,6 +41,9 @@ pub struct Chain {
     pub server_name: String,
     /// The use of TLS between the client and the proxy.
     pub tls: DownstreamTls,
+    /// `None` if a chain that terminates TLS does not ask for a client certificate.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client_validation: Option<ClientVerification>,
     /// `None` if new connections are not limited.
     #[serde(skip_serializing_if = "is_default")]
     pub connection_rate: Option<ConnectionRate>,
@@ -44,6 +55,29 @@ pub struct Chain {
     /// `None` selects Torii's defaults. TCP traffic has its own idle timeout instead.
     #[serde(skip_serializing_if = "is_default")]
     pub timeouts: Option<ClientTimeouts>,
+}
+
+impl Chain {
+    /// Returns the key of the chain in [`Proxy::chain_logs`](crate::Proxy::chain_logs): the field of
+    /// its source, and also the resource if that is not the gateway.
+    pub fn log_key(&self) -> String {
+        let Source { resource, field } = &self.source;
+        match resource.kind {
+            "ListenerSet" => format!("{resource}: {field}"),
+            _ => field.to_string(),
+        }
+    }
+}
+
+/// The validation of client certificates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientVerification {
+    /// The trusted CAs.
+    pub ca: SecretName,
+    /// Whether a client without a valid certificate is accepted too.
+    #[serde(skip_serializing_if = "is_default")]
+    pub insecure_fallback: bool,
 }
 
 /// Timeouts of the HTTP connections of clients. Zero disables a timeout.
@@ -96,6 +130,12 @@ pub enum Traffic {
     },
     /// TCP connections.
     Tcp(TcpRoute),
+    /// UDP datagrams, in the only chain of a listener. Envoy cannot split them between clusters, so
+    /// one cluster has the endpoints of all backends.
+    Udp(Backend),
+    /// Connections are closed, for this reason. Unlike a missing chain, this keeps them from a chain
+    /// with a less specific server name.
+    Closed(&'static str),
 }
 
 /// The backends and connection settings of a TCP proxy.

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use serde::{Serialize, Serializer};
 
 use torii_resource::Stamp;
@@ -13,7 +14,8 @@ use torii_resource::targetref::TargetRefPolicy;
 
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{
-    AllowedClients, HeaderEdits, Percentage, ResourceRef, Retry, Source, TrafficPolicy, is_default,
+    AllowedClients, CorsRules, HeaderEdits, Percentage, ResourceRef, Retry, RouteOrder, Source,
+    TrafficPolicy, is_default, route_order,
 };
 
 /// The virtual hosts of an HTTP filter chain.
@@ -25,6 +27,26 @@ pub struct RouteTable {
     pub tags_header: Arc<str>,
     /// In descending order of domain, so `*` is last.
     pub hosts: Vec<Arc<VirtualHost>>,
+    /// If set, the hosts without a wildcard are here instead of in `hosts`, and Envoy gets a route
+    /// configuration for each.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "values")]
+    pub exact_hosts: Option<ExactHosts>,
+}
+
+/// Virtual hosts by domain. Versions share structure, so comparing them takes time proportional to
+/// their differences.
+pub type ExactHosts = OrdMap<Arc<str>, Arc<VirtualHost>>;
+
+fn values<S: Serializer>(hosts: &Option<ExactHosts>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(hosts.iter().flat_map(OrdMap::values))
+}
+
+impl RouteTable {
+    /// Returns the exact hosts and the others.
+    pub fn all_hosts(&self) -> impl Iterator<Item = &Arc<VirtualHost>> {
+        let exact = self.exact_hosts.iter().flat_map(OrdMap::values);
+        exact.chain(&self.hosts)
+    }
 }
 
 /// The routes of one domain.
@@ -53,7 +75,7 @@ pub struct VirtualHost {
     pub common_retry: Option<Retry>,
     /// In order of [precedence](Route::precedence). The first match wins.
     pub routes: Vec<Arc<Route>>,
-    /// The response to every request. Set if and only if there are no routes.
+    /// The response to every request. Set only if there are no routes.
     #[serde(skip_serializing_if = "is_default")]
     pub fallback: Option<Fallback>,
 }
@@ -70,7 +92,8 @@ pub enum Fallback {
 }
 
 /// Identifies a route across changes, proxies and zones. It is displayed as
-/// `KIND/MESH/NAME/rule/N/match/N`, which is the route's name in Envoy.
+/// `KIND/MESH/NAME/rule/N/match/N`, which is the route's name in Envoy. The mesh is omitted for a
+/// kind that has none.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RouteId {
     /// The route resource.
@@ -85,7 +108,8 @@ impl fmt::Display for RouteId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ResourceRef { kind, mesh, name } = &self.resource;
         let (rule, r#match) = (self.rule, self.r#match);
-        write!(f, "{kind}/{mesh}/{name}/rule/{rule}/match/{match}")
+        let slash = if mesh.is_empty() { "" } else { "/" };
+        write!(f, "{kind}/{mesh}{slash}{name}/rule/{rule}/match/{match}")
     }
 }
 
@@ -132,6 +156,8 @@ pub enum TieBreak {
         /// Index in the route's `to`.
         item: usize,
     },
+    /// The Gateway API, which also has its own order of matches.
+    GatewayApi(RouteOrder),
 }
 
 impl TieBreak {
@@ -139,6 +165,7 @@ impl TieBreak {
     fn compare(&self, other: &Self) -> (Ordering, &'static str) {
         match (self, other) {
             (Self::Age(own), Self::Age(other)) => (own.cmp(other), "the older route comes first"),
+            (Self::GatewayApi(_), _) | (_, Self::GatewayApi(_)) => (Ordering::Equal, ""),
             (Self::Age(_), Self::Policy { .. }) => (Ordering::Less, ""),
             (Self::Policy { .. }, Self::Age(_)) => (Ordering::Greater, ""),
             (
@@ -174,6 +201,9 @@ impl Route {
     /// Orders the routes of a virtual host: by the specificity of the match, then by the
     /// [`TieBreak`], then by ID (gateway-xds §3.4). Two different routes never compare equal.
     pub fn precedence(&self, other: &Self) -> Ordering {
+        if let Some((order, _)) = self.gateway_api_order(other) {
+            return order;
+        }
         let by_match = self.matcher.rank().cmp(&other.matcher.rank());
         by_match
             .then_with(|| self.tie_break.compare(&other.tie_break).0)
@@ -182,6 +212,9 @@ impl Route {
 
     /// Explains why this route has lower precedence than `earlier`.
     pub fn explain_order(&self, earlier: &Self) -> &'static str {
+        if let Some((_, reason)) = self.gateway_api_order(earlier) {
+            return reason;
+        }
         let (order, tie_break) = self.tie_break.compare(&earlier.tie_break);
         if let Some(reason) = self.matcher.rank().explain_order(&earlier.matcher.rank()) {
             reason
@@ -193,19 +226,37 @@ impl Route {
             "equal matches in one route keep their document order"
         }
     }
+
+    fn gateway_api_order(&self, other: &Self) -> Option<(Ordering, &'static str)> {
+        match (&self.tie_break, &other.tie_break) {
+            (TieBreak::GatewayApi(own), TieBreak::GatewayApi(order)) => {
+                Some(route_order::compare([(self, own), (other, order)]))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// Returns the routes whose requests are all matched by an earlier route, each with a message for
 /// the user. `routes` must be in order of precedence.
 pub fn shadowed_routes<'a>(domain: &str, routes: &'a [Arc<Route>]) -> Vec<(&'a Route, String)> {
-    let ranks: Vec<MatchRank<'_>> = routes.iter().map(|route| route.matcher.rank()).collect();
-    let shadowed = http_match::find_shadowed(&ranks, |index| &routes[index].matcher);
+    let shadowed = match routes.first().map(|route| &route.tie_break) {
+        Some(TieBreak::GatewayApi(_)) => route_order::find_shadowed(routes),
+        _ => {
+            let ranks: Vec<MatchRank<'_>> =
+                routes.iter().map(|route| route.matcher.rank()).collect();
+            http_match::find_shadowed(&ranks, |index| &routes[index].matcher)
+        }
+    };
     let messages = shadowed.into_iter().map(|(later, earlier)| {
         let (later, earlier) = (&*routes[later], &*routes[earlier]);
+        let name = match &earlier.tie_break {
+            TieBreak::GatewayApi(order) => format!("{} {}", earlier.id.resource.kind, order.name),
+            _ => earlier.source.resource.name.to_string(),
+        };
         let reason = format!(
-            "can never match on host {domain}: shadowed by {} of {}, which has higher precedence ({})",
+            "can never match on host {domain}: shadowed by {} of {name}, which has higher precedence ({})",
             earlier.source.field,
-            earlier.source.resource.name,
             later.explain_order(earlier)
         );
         (later, reason)
@@ -245,13 +296,24 @@ pub enum Action {
     Forward(Forward),
     /// Responds with a redirect.
     Redirect(Redirect),
+    /// Responds with an error, so that the request does not fall through to a broader route.
+    Fail(FailedRule),
+}
+
+/// A rule that is invalid or has no backend.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct FailedRule {
+    /// 500, or 503 for a GRPCRoute, which gRPC clients see as UNAVAILABLE.
+    pub status: u16,
+    /// The cause, for operators. Clients do not receive it.
+    pub reason: String,
 }
 
 /// Splits requests between backends by weight.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Forward {
-    /// Sorted by cluster name, each cluster once. Never empty, and the sum of the weights is from 1
-    /// to `u32::MAX`.
+    /// Sorted by cluster name, each cluster once unless its edits differ. Never empty, and the sum
+    /// of the weights is from 1 to `u32::MAX`.
     pub backends: Vec<Backend>,
     /// Receivers of copies of the requests.
     #[serde(skip_serializing_if = "is_default")]
@@ -261,6 +323,13 @@ pub struct Forward {
     pub host: Option<HostRewrite>,
     /// Timeouts, retries, rate limit and faults.
     pub traffic: Arc<TrafficPolicy>,
+    /// `None` leaves cross-origin requests to the backends.
+    #[serde(skip_serializing_if = "is_default")]
+    pub cors: Option<Arc<CorsRules>>,
+    /// Whether the share of an invalid backend fails with 503 instead of 500, which gRPC clients see
+    /// as UNAVAILABLE.
+    #[serde(skip_serializing_if = "is_default")]
+    pub grpc: bool,
 }
 
 /// A destination and its share of the traffic.
@@ -272,6 +341,20 @@ pub struct Backend {
     pub target: Target,
     /// Relative to the weights of the other backends.
     pub weight: u32,
+    /// Set only on an HTTP backend whose rule has no header edits of its own.
+    #[serde(skip_serializing_if = "is_default")]
+    pub edits: Option<Arc<BackendEdits>>,
+}
+
+/// The changes to the requests and responses of one backend.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct BackendEdits {
+    /// Edits of the request.
+    #[serde(skip_serializing_if = "is_default")]
+    pub request: HeaderEdits,
+    /// Edits of the response.
+    #[serde(skip_serializing_if = "is_default")]
+    pub response: HeaderEdits,
 }
 
 /// The destination of a backend or mirror.

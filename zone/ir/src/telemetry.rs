@@ -241,6 +241,8 @@ pub struct AgentTelemetry {
     pub host_ip: Option<IpAddr>,
     /// The certificate of the metrics port.
     pub certificate: Option<CertificateFiles>,
+    /// Path of the pipe from which the agent counts a gateway's requests.
+    pub traffic_pipe: Option<Arc<str>>,
 }
 
 impl AgentTelemetry {
@@ -249,5 +251,6 @@ impl AgentTelemetry {
         admin: Some(AdminAddress::Port(9901)),
         host_ip: None,
         certificate: None,
+        traffic_pipe: None,
     };
 }

@@ -17,7 +17,7 @@ use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use cache::{ObjectCache, ObjectChange};
+pub(crate) use cache::{CachedObjectChange, ObjectCache};
 #[cfg(test)]
 pub(crate) use client::stub_client;
 pub(crate) use client::{ClientRetries, ConnectError, connect};

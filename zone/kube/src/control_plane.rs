@@ -2,6 +2,7 @@
 
 mod admin_socket;
 mod context;
+mod gateway_status;
 mod keys;
 mod trust_bundle;
 mod watch;
@@ -179,6 +180,14 @@ impl ControlPlaneClient {
     /// Gets the status of the control plane and its proxies.
     pub(crate) async fn status(&self) -> Result<Status, ControlPlaneError> {
         Ok(self.rest.status().await?)
+    }
+
+    /// Tells the zone what this cluster runs for the Gateways of the global control plane.
+    pub(crate) async fn put_gateway_deployments(
+        &self,
+        deployments: &[torii_api_types::gateway_api::GatewayDeployment],
+    ) -> Result<(), ControlPlaneError> {
+        Ok(self.rest.put_gateway_deployments(deployments).await?)
     }
 
     /// Lists the members of the global control plane.

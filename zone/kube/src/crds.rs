@@ -1,5 +1,5 @@
-//! CustomResourceDefinitions, generated from the resource registry and from the MeshGatewayInstance
-//! type.
+//! CustomResourceDefinitions, generated from the resource registry and from the types of
+//! MeshGatewayInstance and GatewayParameters.
 //!
 //! The schemas of registry kinds declare only the fields that the API server needs, and preserve
 //! unknown fields. Validation is left to the webhook and the control plane, because tightening a
@@ -19,12 +19,13 @@ use kube::CustomResourceExt as _;
 use serde_json::json;
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Config, GlobalSecret, KubernetesService, Secret};
-use torii_resource::registry::KINDS;
+use torii_resource::registry;
 use torii_resource::{Kind as _, Scope};
 
 use crate::gateway_instance::GatewayInstance;
+use crate::gateway_provisioner::GatewayParameters;
 
-/// API group of all Torii custom resources.
+/// API group of the custom resources, except for GatewayParameters.
 pub const GROUP: &str = "kuma.io";
 /// The only version of the API group.
 pub const VERSION: &str = "v1alpha1";
@@ -32,13 +33,13 @@ pub const VERSION: &str = "v1alpha1";
 /// Returns all CRDs, sorted by name.
 pub fn definitions() -> Vec<CustomResourceDefinition> {
     let mut definitions: Vec<_> = kinds().map(definition).collect();
-    definitions.push(instance_definition());
+    definitions.extend([GatewayInstance::crd(), GatewayParameters::crd()].map(derived_definition));
     definitions.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     definitions
 }
 
 /// Returns the registry kinds that have a CRD. The other kinds map to Kubernetes Secrets,
-/// ConfigMaps and Services.
+/// ConfigMaps and Services, or have the CRDs of Gateway API.
 pub fn kinds() -> impl Iterator<Item = &'static Descriptor> {
     let core = [
         Secret::DESCRIPTOR.name,
@@ -46,8 +47,7 @@ pub fn kinds() -> impl Iterator<Item = &'static Descriptor> {
         Config::DESCRIPTOR.name,
         KubernetesService::DESCRIPTOR.name,
     ];
-    KINDS
-        .iter()
+    registry::kuma_kinds()
         .map(|kind| &kind.descriptor)
         .filter(move |kind| !core.contains(&kind.name))
 }
@@ -72,9 +72,8 @@ pub fn to_yaml() -> String {
     yaml
 }
 
-/// Returns the CRD of MeshGatewayInstance, the only kind that exists solely on Kubernetes.
-fn instance_definition() -> CustomResourceDefinition {
-    let mut crd = GatewayInstance::crd();
+/// Completes the derived CRD of a kind that exists solely on Kubernetes.
+fn derived_definition(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     crd.spec.names.list_kind = Some(format!("{}List", crd.spec.names.kind));
     let versions = crd.spec.versions.iter_mut();
     for root in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())

@@ -3,7 +3,7 @@
 //!
 //! `controller` decides when to reconcile, and `reconcile`, `apply` and `pod_failures` do the I/O.
 //! The other modules compute the desired objects from the instance, the MeshGateways and the
-//! observed state.
+//! observed state. `gateway_provisioner` deploys Gateways with the same [`GatewayWorkload`].
 
 mod apply;
 mod connections;
@@ -22,8 +22,20 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod token;
+mod workload;
 
-pub(crate) use controller::{CONTROLLER, InstanceContext, start};
+pub(crate) use apply::{ReconcileError, record_digest};
+pub(crate) use controller::{
+    CONTROLLER, InstanceContext, MAX_CONCURRENT_RECONCILES, RetryAfter, catch_panic,
+    failure_backoff, lock, object_ref, owned_by, start, watch_owned,
+};
 pub(crate) use deployment::gateway_origin;
-pub(crate) use desired::GatewaySettings;
-pub(crate) use spec::{GatewayInstance, resolve_mesh};
+pub(crate) use desired::{GatewaySettings, InstanceError, ObservedInstance};
+pub(crate) use observed::{ObservedDeployment, ObservedGatewayService};
+pub(crate) use reconcile::{RESYNC_INTERVAL, ReconcileState, apply_workload, inspect_pods};
+pub(crate) use service::service_port;
+pub(crate) use spec::{GatewayInstance, InstanceSpec, ServiceType, resolve_mesh};
+pub(crate) use status::{service_addresses, unavailable_message};
+pub(crate) use template::{PodTemplate, ServiceTemplate, TemplateMeta};
+pub(crate) use token::secret_name;
+pub(crate) use workload::{GatewayWorkload, WorkloadObjects};

@@ -20,6 +20,7 @@ type RequiredAccess = (&'static str, &'static str, &'static str);
 const ALWAYS: &[RequiredAccess] = &[("create", "events", "events.k8s.io")];
 const WITH_PROXIES: &[RequiredAccess] = &[
     ("patch", "pods", ""),
+    ("get", "secrets", ""),
     ("list", "endpointslices", "discovery.k8s.io"),
     ("watch", "endpointslices", "discovery.k8s.io"),
 ];

@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::sync::SetOnce;
 use tokio::task::JoinSet;
+use torii_resource::Mode;
 use torii_runtime::{Backoff, Blocker, Readiness, ServeOptions, Shutdown, TaskRule, Tasks};
 use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
@@ -23,7 +24,10 @@ use crate::config::KubeFlags;
 use crate::connections::ControlPlaneClients;
 use crate::control_plane::ConnectedControlPlane;
 use crate::events::EventRecorder;
+use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink};
 use crate::gateway_instance::{self, GatewaySettings, InstanceContext};
+use crate::gateway_provisioner;
+use crate::global_gateways::{self, GatewayCopier};
 use crate::ingress_address;
 use crate::injection::InjectionSettings;
 use crate::join_tokens;
@@ -268,6 +272,18 @@ impl Replica {
             let start = move || resource_sync::start(context.clone());
             tasks.spawn(supervise(resource_sync::CONTROLLER, start));
         }
+        let link = ProvisionerLink::default();
+        for target in std::iter::once(&clients.primary).chain(&clients.zone) {
+            let context = GatewayApiContext {
+                client: client.clone(),
+                readiness: self.readiness.clone(),
+                control_plane: target.client.clone(),
+                cluster: origin.cluster.clone(),
+                provisioner: (target.mode() != Mode::Global).then(|| link.clone()),
+            };
+            let start = move || gateway_api::start(context.clone());
+            tasks.spawn(supervise(gateway_api::CONTROLLER, start));
+        }
         let (Some(zone), Some(namespaces)) = (clients.zone(), &started.namespaces) else {
             return tasks;
         };
@@ -277,6 +293,13 @@ impl Replica {
             namespace,
             zone.ca.clone(),
         ));
+        let copier = GatewayCopier {
+            client: client.clone(),
+            zone: zone.client.clone(),
+            namespaces: namespaces.clone(),
+        };
+        let start = move || copier.clone().run();
+        tasks.spawn(supervise(global_gateways::CONTROLLER, start));
         let context = PodContext {
             client: client.clone(),
             readiness: self.readiness.clone(),
@@ -306,6 +329,9 @@ impl Replica {
             settings: gateway_settings(flags, zone, origin.cluster.clone()),
             events,
         };
+        let shared = context.clone();
+        let start = move || gateway_provisioner::start(shared.clone(), link.clone());
+        tasks.spawn(supervise(gateway_provisioner::CONTROLLER, start));
         let start = move || gateway_instance::start(context.clone());
         tasks.spawn(supervise(gateway_instance::CONTROLLER, start));
         tasks

@@ -52,7 +52,7 @@ const METRICS: &[Description] = &[
     Description::new(
         RECONCILES,
         Type::Counter,
-        "Reconciles, by controller and result (`success` or `error`). The `instances` controller reconciles one object at a time, and `pods` and `resources` a batch.",
+        "Reconciles, by controller and result (`success` or `error`). The `instances` and `gateways` controllers reconcile one object at a time, and `gateway-api`, `pods` and `resources` a batch.",
     ),
     Description::new(
         RECONCILE_DURATION,

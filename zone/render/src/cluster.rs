@@ -23,7 +23,7 @@ use torii_resource::kinds::ExternalService;
 
 use crate::policy::{circuit_breaker, health_check, load_balancer, panic_threshold};
 use crate::resource::XdsResource;
-use crate::tls::context;
+use crate::tls::{context, service};
 use crate::{endpoint, http, stats, unsent, wire};
 
 /// Buffer limit of a downstream or upstream connection, in bytes.
@@ -46,24 +46,40 @@ const MAX_MESH_CONNECTION_MILLIS: u32 = 30_000;
 /// Field number of `Cluster.load_assignment`.
 const LOAD_ASSIGNMENT: u32 = 33;
 
-/// Renders a cluster. One in the mesh gets its endpoints over EDS, under the same name.
+/// Renders a cluster. One in the mesh or of a Service gets its endpoints over EDS, under the same name.
 /// `system_ca` is the path of the trust store on the proxy's host.
 pub(crate) fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource {
-    let mut message = base_cluster(name, cluster);
+    let message = base_cluster(name, cluster);
     match &cluster.upstream {
-        Upstream::Mesh { tls, .. } => {
-            let eds = ClusterDiscoveryType::Type(DiscoveryType::Eds as i32);
-            message.cluster_discovery_type = Some(eds);
-            message.eds_cluster_config = Some(EdsClusterConfig {
-                eds_config: Some(wire::ads()),
-                ..EdsClusterConfig::default()
-            });
-            with_mesh_tls(message, tls.as_ref())
+        Upstream::Mesh { tls, .. } => with_mesh_tls(with_eds(message), tls.as_ref()),
+        Upstream::Service { tls, sidecar_tls } => {
+            let tls = tls.as_ref().map(|tls| service::upstream(tls, system_ca));
+            let (socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
+            let sidecar = sidecar_tls.as_ref().map(service::sidecar_match);
+            let (sidecar, sidecar_secrets) = sidecar.unzip();
+            let message = Cluster {
+                transport_socket: socket,
+                transport_socket_matches: sidecar.into_iter().collect(),
+                ..with_eds(message)
+            };
+            let secrets = secrets.into_iter().chain(sidecar_secrets).flatten();
+            XdsResource::new(name, &message).with_secrets(secrets)
         }
         Upstream::External { endpoints, ipv6 } => {
             let body = encode_external(message, &cluster.service, endpoints, *ipv6, system_ca);
             XdsResource::from_body(name, body)
         }
+    }
+}
+
+fn with_eds(cluster: Cluster) -> Cluster {
+    Cluster {
+        cluster_discovery_type: Some(ClusterDiscoveryType::Type(DiscoveryType::Eds as i32)),
+        eds_cluster_config: Some(EdsClusterConfig {
+            eds_config: Some(wire::ads()),
+            ..EdsClusterConfig::default()
+        }),
+        ..cluster
     }
 }
 
@@ -78,7 +94,7 @@ pub(crate) fn render_original_dst(name: &str, cluster: &ir::Cluster) -> XdsResou
     };
     let tls = match &cluster.upstream {
         Upstream::Mesh { tls, .. } => tls.as_ref(),
-        Upstream::External { .. } => None,
+        Upstream::External { .. } | Upstream::Service { .. } => None,
     };
     with_mesh_tls(message, tls)
 }
@@ -109,6 +125,15 @@ pub(crate) fn render_for_proxy(
             false => "spec.tls.verification.caCert",
         };
         report.error(location, field, reason);
+        return None;
+    }
+    if let (None, Some(tls)) = (system_ca, cluster.system_verified_service()) {
+        let location = DiagnosticLocation {
+            xds_name: name,
+            resource: &tls.source.resource.key(),
+        };
+        let reason = "requests fail because the proxy has no system trust store to verify the server: set caCertificateRefs, or install ca-certificates on the proxy's host and restart the proxy";
+        report.error(location, "spec.validation.wellKnownCACertificates", reason);
         return None;
     }
     Some(render(name, cluster, system_ca.unwrap_or_default()))
@@ -164,7 +189,7 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
         name: name.to_owned(),
         connect_timeout: Some(wire::duration(cluster.timeouts.connect.value)),
         per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
-        upstream_connection_options: Some(tcp_keepalive()),
+        upstream_connection_options: (cluster.protocol != Protocol::Udp).then(tcp_keepalive),
         alt_stat_name: stats_name.unwrap_or_default(),
         ..Cluster::default()
     };
@@ -230,7 +255,7 @@ fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
             initial_connection_window_size: wire::uint32(CONNECTION_WINDOW),
             ..Http2ProtocolOptions::default()
         }),
-        Protocol::Tcp => return None,
+        Protocol::Tcp | Protocol::Udp => return None,
     };
     Some(HttpProtocolOptions {
         common_http_protocol_options: Some(http::upstream_options(

@@ -4,6 +4,7 @@
 
 mod action;
 pub(crate) mod filter_chain;
+mod host_tables;
 mod listener;
 pub(crate) mod redirect;
 pub(crate) mod route;
@@ -11,6 +12,7 @@ pub(crate) mod route_match;
 mod route_table;
 mod runtime;
 mod tags;
+mod udp;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::secret;
 use crate::{cluster, endpoint};
 
+use host_tables::HostTables;
 use route_table::EncodedTable;
 
 /// Incrementally renders the resources that all proxies of a gateway group share. The cost is
@@ -37,26 +40,27 @@ use route_table::EncodedTable;
 pub struct GatewayRenderer {
     last: ir::Gateway,
     tables: BTreeMap<Arc<str>, EncodedTable>,
+    /// `None` if all route tables are rendered whole.
+    host_tables: Option<BTreeMap<Arc<str>, HostTables>>,
     snapshot: XdsSnapshot,
 }
 
 impl GatewayRenderer {
+    /// Creates a renderer that gives each of the [exact hosts](ir::RouteTable::exact_hosts) of a
+    /// table its own route configuration and scope. Listeners must then be converted by
+    /// [`ScopedRouteTables`](crate::ScopedRouteTables).
+    pub fn with_host_tables() -> Self {
+        Self {
+            host_tables: Some(BTreeMap::new()),
+            ..Self::default()
+        }
+    }
+
     /// Returns the gateway's route configurations, clusters, endpoints and secrets. Clusters that
     /// need a trust store get [`DEFAULT_SYSTEM_CA`].
     pub fn render(&mut self, gateway: &ir::Gateway) -> XdsSnapshot {
-        let Self {
-            last,
-            tables,
-            snapshot,
-        } = self;
-        for (name, _) in tables.extract_if(.., |name, _| !gateway.route_tables.contains_key(name)) {
-            snapshot.remove(TypeUrl::Route, &name);
-        }
-        for (name, table) in &gateway.route_tables {
-            if let Some(resource) = tables.entry(name.clone()).or_default().update(name, table) {
-                snapshot.upsert(TypeUrl::Route, resource);
-            }
-        }
+        self.render_route_tables(gateway);
+        let Self { last, snapshot, .. } = self;
         update(
             snapshot,
             TypeUrl::Cluster,
@@ -92,6 +96,49 @@ impl GatewayRenderer {
         last.clone_from(gateway);
         snapshot.clone()
     }
+
+    fn render_route_tables(&mut self, gateway: &ir::Gateway) {
+        let snapshot = &mut self.snapshot;
+        let can_split =
+            self.host_tables.is_some() && gateway.all_patches().all(changes_only_clusters);
+        let is_split = |name: &str| {
+            let table = gateway.route_tables.get(name)?;
+            Some(can_split && table.exact_hosts.is_some())
+        };
+        for (name, _) in self
+            .tables
+            .extract_if(.., |name, _| is_split(name) != Some(false))
+        {
+            snapshot.remove(TypeUrl::Route, &name);
+        }
+        if let Some(split) = &mut self.host_tables {
+            for (name, parts) in split.extract_if(.., |name, _| is_split(name) != Some(true)) {
+                parts.remove_from(&name, snapshot);
+            }
+        }
+        for (name, table) in &gateway.route_tables {
+            if let (true, Some(split), Some(exact)) =
+                (can_split, &mut self.host_tables, &table.exact_hosts)
+            {
+                let parts = split.entry(name.clone()).or_default();
+                parts.update(name, (table, exact), snapshot);
+            } else if let Some(resource) = self
+                .tables
+                .entry(name.clone())
+                .or_default()
+                .update(name, table)
+            {
+                snapshot.upsert(TypeUrl::Route, resource);
+            }
+        }
+    }
+}
+
+/// Other patches are written for whole route tables, and can add filters that need them.
+fn changes_only_clusters(patches: &ir::Patches) -> bool {
+    let mut targets = patches.patches.iter().map(|patch| &patch.target);
+    !patches.omit_generated
+        && targets.all(|target| matches!(target, ir::PatchTarget::Cluster { .. }))
 }
 
 /// Renders the resources of one proxy that depend on its addresses: the listeners, the runtime

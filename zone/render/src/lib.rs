@@ -32,6 +32,7 @@ mod route_tree;
 mod scoped_routes;
 mod stats;
 pub mod tls;
+mod traffic_log;
 mod unsent;
 mod wire;
 

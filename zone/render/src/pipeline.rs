@@ -5,6 +5,9 @@ mod per_proxy;
 
 use std::sync::Arc;
 
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+
 use torii_ir as ir;
 use torii_mesh::{GatewayGroupView, GatewayView};
 use torii_translate::{Translation, Translator};
@@ -25,8 +28,10 @@ pub struct SharedResources {
     /// The ECDS filters for the gateway's rate limits.
     rate_limits: Arc<RateLimitFilters>,
     /// The clusters that depend on the trust store of each proxy's host.
-    system_verified_clusters: Vec<(Arc<str>, Arc<ir::Cluster>)>,
+    system_verified_clusters: Clusters,
 }
+
+type Clusters = OrdMap<Arc<str>, Arc<ir::Cluster>>;
 
 /// Incrementally translates and renders the shared resources of one gateway group. Unchanged
 /// resources keep their `Arc`.
@@ -38,9 +43,24 @@ pub struct GroupRenderer {
 }
 
 impl GroupRenderer {
+    /// Creates a renderer for configuration that is sent to Envoy. See
+    /// [`GatewayRenderer::with_host_tables`].
+    pub fn with_host_tables() -> Self {
+        Self {
+            renderer: GatewayRenderer::with_host_tables(),
+            ..Self::default()
+        }
+    }
+
     /// Returns the IR of the last render.
     pub fn gateway(&self) -> Option<&torii_ir::Gateway> {
         self.last.as_ref().map(|last| &last.translation.gateway)
+    }
+
+    /// Returns whether the last render was of `view`.
+    pub fn has_rendered(&self, view: &Arc<GatewayGroupView>) -> bool {
+        let last = self.last.as_ref();
+        last.is_some_and(|last| Arc::ptr_eq(&last.view, view))
     }
 
     /// Renders the resources shared by the proxies of a group.
@@ -60,18 +80,35 @@ impl GroupRenderer {
             }
             _ => Arc::new(RateLimitFilters::new(limits)),
         };
-        let clusters = translation.gateway.clusters.iter();
         let shared = SharedResources {
-            system_verified_clusters: clusters
-                .filter(|(_, cluster)| cluster.system_verified_endpoints().next().is_some())
-                .map(|(name, cluster)| (name.clone(), cluster.clone()))
-                .collect(),
+            system_verified_clusters: self.system_verified(&translation.gateway.clusters),
             view: view.clone(),
             snapshot: self.renderer.render(&translation.gateway),
             translation,
             rate_limits,
         };
         self.last.insert(Arc::new(shared)).clone()
+    }
+
+    /// Returns those of `clusters` that need a trust store, looking only at the changed ones.
+    fn system_verified(&self, clusters: &Clusters) -> Clusters {
+        let last = self.last.as_ref().map(|last| {
+            let before = last.translation.gateway.clusters.clone();
+            (before, last.system_verified_clusters.clone())
+        });
+        let (before, mut verified) = last.unwrap_or_default();
+        for change in before.diff(clusters) {
+            match change {
+                DiffItem::Add(name, node)
+                | DiffItem::Update {
+                    new: (name, node), ..
+                } if node.needs_system_ca() => verified.insert(name.clone(), node.clone()),
+                DiffItem::Add(name, _)
+                | DiffItem::Update { new: (name, _), .. }
+                | DiffItem::Remove(name, _) => verified.remove(name),
+            };
+        }
+        verified
     }
 }
 

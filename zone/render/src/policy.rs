@@ -4,6 +4,7 @@
 pub(crate) mod access_log;
 pub(crate) mod circuit_breaker;
 pub(crate) mod collector;
+pub(crate) mod cors;
 pub(crate) mod fault_injection;
 pub(crate) mod health_check;
 pub(crate) mod load_balancer;

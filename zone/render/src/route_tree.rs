@@ -22,7 +22,7 @@ use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherTree, OnMatch
 
 use crate::gateway::route::{self, ROUTES};
 use crate::host_rewrite::HostRewriter;
-use crate::policy::{fault_injection, rate_limit};
+use crate::policy::{cors, fault_injection, rate_limit};
 use crate::resource::{XdsResource, XdsSnapshot};
 use crate::{ecds, filter_config, wire};
 
@@ -113,7 +113,7 @@ fn is_stateless(route: &Route) -> bool {
     let mut configs = route.typed_per_filter_config.iter();
     configs.all(|(filter, config)| match filter.as_str() {
         rate_limit::FILTER => *config == filter_config::disabled(),
-        fault_injection::FILTER => true,
+        cors::FILTER | fault_injection::FILTER => true,
         other => ecds::is_rate_limit_filter(other),
     })
 }

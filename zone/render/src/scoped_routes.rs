@@ -10,7 +10,8 @@
 //! which form the listener uses. Envoy gets only what it subscribes to. A listener that is replaced
 //! keeps its subscriptions while it drains, so its connections still follow every change.
 //!
-//! The split runs on the output of the renderer and of ProxyTemplates.
+//! The split runs on the output of the renderer and of ProxyTemplates. For the Gateway API, the
+//! renderer produces only the split form, and its listeners always use it.
 
 mod listener;
 mod table;
@@ -19,10 +20,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::ecds;
-use crate::policy::{fault_injection, permission, rate_limit};
+use crate::policy::{cors, fault_injection, permission, rate_limit};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use table::SplitRouteTable;
+pub(crate) use table::{insert_common, insert_host, remove_part};
 
 /// Internal header that holds a request's scope key, which consists of a listener prefix and the
 /// host.
@@ -32,17 +34,17 @@ const FALLBACK_FILTER: &str = "host-table";
 /// Host part of the scope key of the common route configuration.
 const ANY_HOST: &str = "*";
 
-/// Returns whether a route configuration is split, which is the case if it serves any host on its
-/// listener.
-fn should_split(name: &str) -> bool {
-    name.ends_with(":*")
-}
-
 /// Returns the scope key for a host. Colons in the listener prefix are replaced, because Envoy cuts
 /// the key at the first colon to drop the port.
 fn scope_key(table: &str, host: &str) -> String {
     let listener = table.trim_end_matches(ANY_HOST).replace(':', "/");
-    format!("{listener}{host}")
+    format!("{}/{host}", listener.trim_end_matches('/'))
+}
+
+/// Returns whether `snapshot` has only the split form of a route configuration.
+fn is_rendered_split(snapshot: &XdsSnapshot, table: &str) -> bool {
+    let common = snapshot.get(TypeUrl::ScopedRoute, &scope_key(table, ANY_HOST));
+    common.is_some() && snapshot.get(TypeUrl::Route, table).is_none()
 }
 
 /// Returns whether `name` is one of Torii's HTTP filters that do nothing unless the route
@@ -52,7 +54,7 @@ fn scope_key(table: &str, host: &str) -> String {
 /// [`FALLBACK_FILTER`] is needed. Scoped routes are therefore only correct if routes enable or
 /// disable no other filters than these, which can run for every request.
 fn is_policy_filter(name: &str) -> bool {
-    [permission::FILTER, rate_limit::FILTER].contains(&name)
+    [cors::FILTER, permission::FILTER, rate_limit::FILTER].contains(&name)
         || name.starts_with(fault_injection::FILTER)
         || ecds::is_rate_limit_filter(name)
 }
@@ -93,15 +95,12 @@ impl ScopedRouteTables {
         let mut output = snapshot.clone();
         output.copy_type_from(TypeUrl::Route, &self.output);
         output.copy_type_from(TypeUrl::ScopedRoute, &self.output);
-        // Scopes that a ProxyTemplate added.
-        for scope in snapshot.of_type(TypeUrl::ScopedRoute) {
-            output.insert(TypeUrl::ScopedRoute, scope.clone());
-        }
         let mut previous = std::mem::take(&mut listeners.0);
         for input in snapshot.of_type(TypeUrl::Listener) {
             let is_preferred = |name: &&Arc<str>| {
                 let split = self.split_tables.get(*name);
                 split.is_some_and(SplitRouteTable::is_preferred)
+                    || is_rendered_split(snapshot, name)
             };
             let tables: BTreeSet<_> = input.routes.iter().filter(is_preferred).cloned().collect();
             if tables.is_empty() {
@@ -109,10 +108,17 @@ impl ScopedRouteTables {
             }
             let cached = previous.remove(input.name.as_str());
             let cached = cached.filter(|cached| cached.input == *input && cached.tables == tables);
-            let scoped = cached.unwrap_or_else(|| ScopedListener {
-                input: input.clone(),
-                output: listener::to_scoped(input, &tables).map_or_else(|| input.clone(), Arc::new),
-                tables,
+            let scoped = cached.unwrap_or_else(|| {
+                let has_whole_form = !tables.iter().any(|name| is_rendered_split(snapshot, name));
+                let scoped = listener::to_scoped(input, &tables).map(|scoped| XdsResource {
+                    unscoped: has_whole_form.then(|| input.clone()),
+                    ..scoped
+                });
+                ScopedListener {
+                    input: input.clone(),
+                    output: scoped.map_or_else(|| input.clone(), Arc::new),
+                    tables,
+                }
             });
             output.insert(TypeUrl::Listener, scoped.output.clone());
             listeners.0.insert(input.shared_name(), scoped);
@@ -121,21 +127,35 @@ impl ScopedRouteTables {
     }
 
     fn update(&mut self, snapshot: &XdsSnapshot) {
-        for name in snapshot.changed_since(TypeUrl::Route, &self.input) {
-            let Some(resource) = snapshot.get(TypeUrl::Route, name) else {
-                self.output.remove(TypeUrl::Route, name);
+        let changed = |type_url| snapshot.changed_since(type_url, &self.input);
+        // Removals come first, because the parts of a table keep their names when the renderer
+        // starts or stops splitting it.
+        for type_url in [TypeUrl::Route, TypeUrl::ScopedRoute] {
+            for name in changed(type_url).filter(|name| snapshot.get(type_url, name).is_none()) {
+                self.output.remove(type_url, name);
                 if let Some(split) = self.split_tables.remove(name) {
                     split.remove_from(&mut self.output);
                 }
-                continue;
-            };
+            }
+        }
+        for resource in
+            changed(TypeUrl::Route).filter_map(|name| snapshot.get(TypeUrl::Route, name))
+        {
             self.output.insert(TypeUrl::Route, resource.clone());
-            if should_split(name) {
-                let split = self.split_tables.entry(name.clone()).or_default();
+            // This suffix marks a table that serves any host, and the common part of a split one.
+            let whole = resource.name.strip_suffix(":*");
+            if whole.is_some_and(|whole| !is_rendered_split(snapshot, whole)) {
+                let split = self.split_tables.entry(resource.shared_name()).or_default();
                 split.update(resource, &mut self.output);
             }
         }
+        // Scopes from the renderer or a ProxyTemplate.
+        let scopes = changed(TypeUrl::ScopedRoute);
+        for scope in scopes.filter_map(|name| snapshot.get(TypeUrl::ScopedRoute, name)) {
+            self.output.insert(TypeUrl::ScopedRoute, scope.clone());
+        }
         self.input.copy_type_from(TypeUrl::Route, snapshot);
+        self.input.copy_type_from(TypeUrl::ScopedRoute, snapshot);
     }
 }
 

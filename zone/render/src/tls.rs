@@ -4,5 +4,6 @@ pub mod context;
 pub(crate) mod identity;
 pub(crate) mod inspector;
 pub mod secret;
+pub(crate) mod service;
 
 pub use context::TlsSocket;

@@ -66,6 +66,7 @@ impl ProxyQuerySource for ProxyQueryHandler {
                 let live = self.live_response(&proxy, target.request.unwrap_or_default());
                 live.await?.ok_or_else(|| self.no_admin_stream(&proxy))
             }
+            Subject::Routes(target) => self.route_list(target).await,
             Subject::KeyUsers(key) => {
                 let key = ResourceKey::new(&key.kind, &key.mesh, &key.name);
                 Ok(Json(self.key_users(&key)).into_response())

@@ -16,6 +16,7 @@ use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::{
     AuthenticatedRequest, Problem, Routes, admin::maintenance, inspect::proxy_query, title,
 };
+use torii_api_types::gateway_api::{GatewayDeployment, GatewayInZone, object_problems};
 use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
 use torii_api_types::status::Status;
@@ -23,7 +24,7 @@ use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::meta::label;
-use torii_resource::{Mode, Revision};
+use torii_resource::{Access, Mode, Revision};
 use torii_runtime::{Shutdown, ShutdownReason, clock};
 use torii_store::{Outcome, Store};
 use utoipa_axum::routes;
@@ -31,6 +32,7 @@ use utoipa_axum::routes;
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::failover::replication::ReplicationTracker;
 use crate::failover::standby;
+use crate::gateway_api::GatewayApiStatus;
 use crate::kds_client::{KdsClientStatus, accept_global};
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
@@ -41,6 +43,7 @@ pub(crate) struct ZoneRouteState {
     pub(crate) queries: ProxyQueryHandler,
     pub(crate) store: Store,
     pub(crate) inventory: ProxyInventory,
+    pub(crate) gateway_api: GatewayApiStatus,
     pub(crate) kds_status: Arc<watch::Sender<KdsClientStatus>>,
     pub(crate) reconnect: Arc<Notify>,
     pub(crate) name_conflicts: NameConflicts,
@@ -69,6 +72,10 @@ pub(crate) fn zone_routes() -> Routes {
         .route(Action::ManageStore, || routes!(get_standby_snapshot))
         .route(Action::ManageStore, || routes!(record_standby_revision))
         .route(Action::ManageStore, || routes!(hand_over))
+        .route(Action::WriteResource(Access::Open), || {
+            routes!(put_gateway_deployments)
+        })
+        .merge(torii_api::gateway_api_status::routes())
         .merge(proxy_query::routes())
         .merge(inspect::routes())
 }
@@ -85,6 +92,28 @@ async fn get_status(
     request.require(Action::ReadStatus)?;
     let caller = expiry::caller_token(&request.principal);
     Ok(axum::Json(state.status(caller)).into_response())
+}
+
+/// Records the addresses that the Gateways of the global control plane have in this Kubernetes
+/// cluster.
+///
+/// `torii-kube` sends the whole list whenever it changes. From then on, the zone does not report the
+/// addresses of proxies as those of their Gateway.
+#[utoipa::path(
+    put, path = "/torii/gateway-api/deployments", operation_id = "putGatewayDeployments",
+    tag = "Status",
+    request_body = [GatewayDeployment],
+    responses((status = 204, description = "The list is stored.")),
+)]
+async fn put_gateway_deployments(
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    request.require(Action::WriteResource(Access::Open))?;
+    let list: Vec<GatewayDeployment> = serde_json::from_slice(&request.body)
+        .map_err(|error| Problem::bad_request(format!("invalid list of deployments: {error}")))?;
+    state.gateway_api.set_deployments(&list).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Lets the zone sync from the next global control plane that it connects to, even if that one is
@@ -278,7 +307,15 @@ impl ZoneRouteState {
                 .into_iter()
                 .map(blocked_problem),
         );
+        let mut gateways = Vec::new();
+        for (id, status) in &self.gateway_api.current().unwrap_or_default() {
+            problems.extend(object_problems(&zone.name, id, status));
+            if &*id.kind == "Gateway" {
+                gateways.push(GatewayInZone::new(&id.name, &zone.name, status));
+            }
+        }
         Status {
+            gateways,
             role: "zone".to_owned(),
             name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

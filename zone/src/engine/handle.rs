@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use torii_mesh::{HostAddresses, Index, ProxyId};
+use torii_mesh::{GatewayGroupView, HostAddresses, Index, ProxyId};
 
 use super::{EngineProgress, EngineStatus, IdleCheckpoint};
+use crate::gateway_api::ResolvedStatuses;
 
 /// A handle to the engine task. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -15,6 +16,7 @@ pub(crate) struct EngineHandle {
     pub(super) requests: mpsc::UnboundedSender<EngineRequest>,
     pub(super) progress: watch::Receiver<EngineProgress>,
     pub(super) status: watch::Receiver<Arc<EngineStatus>>,
+    pub(super) resolved_statuses: watch::Receiver<Option<ResolvedStatuses>>,
 }
 
 /// A request to the engine.
@@ -32,7 +34,12 @@ pub(super) enum EngineRequest {
     RefreshProblems,
     /// Runs a read-only query on the index.
     Query(IndexQuery),
+    /// Asks for the group of a builtin gateway.
+    Gateway(ProxyId, oneshot::Sender<Option<TranslatedGroup>>),
 }
+
+/// The view of a gateway group, and its IR if a member is connected.
+pub(crate) type TranslatedGroup = (Arc<GatewayGroupView>, Option<torii_ir::Gateway>);
 
 /// A short read-only query on the index.
 pub(super) struct IndexQuery(Box<dyn FnOnce(&Index) + Send>);
@@ -93,9 +100,21 @@ impl EngineHandle {
         rx.await.ok()
     }
 
+    /// Returns the group of a builtin gateway, or `None` for any other proxy and during shutdown.
+    pub(crate) async fn gateway(&self, id: ProxyId) -> Option<TranslatedGroup> {
+        let (tx, rx) = oneshot::channel();
+        self.requests.send(EngineRequest::Gateway(id, tx)).ok()?;
+        rx.await.ok()?
+    }
+
     /// Returns a receiver for the engine's progress.
     pub(crate) fn progress(&self) -> watch::Receiver<EngineProgress> {
         self.progress.clone()
+    }
+
+    /// Returns a receiver for the resolver's statuses of Gateway API objects.
+    pub(crate) fn resolved_statuses(&self) -> watch::Receiver<Option<ResolvedStatuses>> {
+        self.resolved_statuses.clone()
     }
 
     /// Returns a receiver for the engine's status.

@@ -26,12 +26,23 @@ pub(super) struct GroupRenderers {
 }
 
 /// Cached rendering state of one gateway group.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct GroupState {
     renderer: GroupRenderer,
     ecds_routes: EcdsRouteTables,
     scoped_tables: ScopedRouteTables,
     route_trees: RouteTrees,
+}
+
+impl Default for GroupState {
+    fn default() -> Self {
+        Self {
+            renderer: GroupRenderer::with_host_tables(),
+            ecds_routes: EcdsRouteTables::default(),
+            scoped_tables: ScopedRouteTables::default(),
+            route_trees: RouteTrees::default(),
+        }
+    }
 }
 
 /// A builtin gateway to render.
@@ -92,6 +103,16 @@ impl GroupRenderers {
     pub(super) fn gateway(&self, view: &GatewayGroupView) -> Option<&torii_ir::Gateway> {
         let key = (view.upstreams.mesh.name.clone(), view.name.clone());
         self.groups.get(&key)?.renderer.gateway()
+    }
+
+    /// Returns the IR of exactly this view, if it has been rendered.
+    pub(super) fn current_gateway(
+        &self,
+        view: &Arc<GatewayGroupView>,
+    ) -> Option<&torii_ir::Gateway> {
+        let key = (view.upstreams.mesh.name.clone(), view.name.clone());
+        let renderer = &self.groups.get(&key)?.renderer;
+        renderer.gateway().filter(|_| renderer.has_rendered(view))
     }
 
     /// Returns the number of groups with cached state.

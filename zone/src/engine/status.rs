@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::{Problem, ServedGateway};
+use torii_resource::Revision;
 use torii_store::View;
 
 use super::Engine;
 use super::render::RenderedProxy;
 use crate::engine::problems::ProblemSources;
+use crate::gateway_api::ResolvedStatuses;
 use crate::health::endpoint_health::{DegradedService, degraded_services, failing_backends};
 use crate::metrics;
 use crate::storage::replica;
@@ -44,6 +46,19 @@ impl Engine {
             changed
         });
         errors_changed
+    }
+
+    /// Publishes the resolver's statuses if they changed. The snapshots of the local `revision` must
+    /// already be published.
+    pub(super) fn publish_resolved_statuses(&self, revision: Revision) {
+        let statuses = self.index.gateway_api_statuses().to_owned();
+        self.resolved_statuses.send_if_modified(|published| {
+            let changed = (published.as_ref()).is_none_or(|old| !old.statuses.ptr_eq(&statuses));
+            if changed {
+                *published = Some(ResolvedStatuses { statuses, revision });
+            }
+            changed
+        });
     }
 
     /// Rebuilds the problem list if `errors_changed` is set or another source changed.

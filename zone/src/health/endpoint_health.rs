@@ -9,7 +9,7 @@ mod service;
 mod tracker;
 
 pub(crate) use backend::failing_backends;
-pub(crate) use explain::{add_health, add_outbound_health, traffic_failure};
+pub(crate) use explain::{add_backend_health, add_health, add_outbound_health, traffic_failure};
 pub(crate) use lrs::LrsService;
 pub(crate) use service::{DegradedService, degraded_services};
 pub(crate) use tracker::EndpointHealthTracker;

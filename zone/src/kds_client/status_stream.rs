@@ -8,6 +8,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 use tonic::transport::Channel;
 
+use torii_api_types::gateway_api::next_report;
 use torii_api_types::status::at_revision;
 use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
@@ -20,6 +21,9 @@ use crate::proxies::inventory::InventoryDelta;
 /// Maximum time to batch changes while proxies apply an update. Otherwise every ACK would be its
 /// own report, although clients wait only for the final state.
 const MAX_BATCH_DELAY: Duration = Duration::from_millis(25);
+
+/// Approximate limit of the Gateway API statuses in one report, in bytes.
+const MAX_STATUS_BYTES: usize = MAX_MESSAGE_BYTES / 4;
 
 /// Runs the stream and returns why it ended. If the global does not implement it (Kuma), stays idle
 /// for the rest of the connection.
@@ -58,6 +62,9 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
     let mut name_conflicts = kds.name_conflicts.changes();
     let mut builder = ReportBuilder::default();
     let mut counter = 0;
+    let mut statuses = kds.gateway_api.published().0;
+    let mut sent_statuses = None;
+    let mut was_continued = false;
     loop {
         // Reserve capacity first, so that changes during backpressure are coalesced into one
         // current report.
@@ -73,13 +80,25 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         let problems = engine_status.borrow_and_update().problems.clone();
         let current_status = status.borrow_and_update().clone();
         name_conflicts.mark_unchanged();
-        let base = base_report(kds, current_progress, problems, &current_status);
+        let mut base = base_report(kds, current_progress, problems, &current_status);
+        statuses.mark_unchanged();
+        // Without statuses the engine has not loaded the store, and the report has no revision.
+        let current = kds.gateway_api.current().unwrap_or_default();
+        let objects = next_report(&mut sent_statuses, &current, MAX_STATUS_BYTES);
+        let is_continued = objects.continued;
+        let is_news = objects.full || was_continued || !objects.objects.is_empty();
+        base.gateway_api = is_news.then_some(objects);
+        was_continued = is_continued;
         match builder.next(base, delta) {
             Some(report) => permit.send(report),
             None => drop(permit),
         }
+        if is_continued {
+            continue;
+        }
         tokio::select! {
             Ok(()) = progress.changed() => {}
+            Ok(()) = statuses.changed() => {}
             Ok(()) = engine_status.changed() => {}
             Ok(()) = proxies.changed() => {}
             Ok(()) = status.changed() => {}
@@ -138,9 +157,10 @@ struct ReportBuilder {
 impl ReportBuilder {
     /// Returns the next report, or `None` if nothing changed. `current` has all fields except
     /// proxies. The first report is complete.
-    fn next(&mut self, current: ZoneReport, delta: InventoryDelta) -> Option<ZoneReport> {
+    fn next(&mut self, mut current: ZoneReport, delta: InventoryDelta) -> Option<ZoneReport> {
+        let gateway_api = current.gateway_api.take();
         let no_proxy_changes = !delta.full && delta.reports.is_empty() && delta.removed.is_empty();
-        if no_proxy_changes && self.last_sent.as_ref() == Some(&current) {
+        if no_proxy_changes && gateway_api.is_none() && self.last_sent.as_ref() == Some(&current) {
             return None;
         }
         self.sequence += 1;
@@ -153,6 +173,7 @@ impl ReportBuilder {
                 .map(|report| at_revision(report, current.revision))
                 .collect(),
             removed: delta.removed.iter().map(ToString::to_string).collect(),
+            gateway_api,
             ..current
         })
     }

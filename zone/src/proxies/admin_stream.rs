@@ -146,18 +146,20 @@ impl ProxyAdmin for AdminStreamService {
         &self,
         request: Request<Streaming<AdminResponse>>,
     ) -> Result<AuxResponse<AdminRequest>, Status> {
-        let node = |first: AdminResponse| {
-            let node = match first.content {
-                Some(Content::Node(node)) if node.len() <= MAX_NODE_BYTES => {
-                    Node::decode(&*node).ok()
-                }
-                _ => None,
-            };
-            node.ok_or_else(|| Status::invalid_argument("the first message must be the node"))
+        let node = |first: AdminResponse| match first.content {
+            Some(Content::Node(node)) => decode_node(&node),
+            _ => decode_node(&[]),
         };
         let streams = self.streams.clone();
         let handler = |stream, sender| streams.serve(stream, sender);
         self.admission
             .serve_aux_stream("admin", request, node, handler)
     }
+}
+
+/// Decodes the node in the first message of an agent's stream.
+pub(crate) fn decode_node(node: &[u8]) -> Result<Node, Status> {
+    let node = Some(node).filter(|node| (1..=MAX_NODE_BYTES).contains(&node.len()));
+    let node = node.and_then(|node| Node::decode(node).ok());
+    node.ok_or_else(|| Status::invalid_argument("the first message must be the node"))
 }

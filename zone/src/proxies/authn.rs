@@ -10,7 +10,8 @@ use torii_auth::{
 };
 use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
-use torii_resource::kinds::MeshGateway;
+use torii_resource::gateway_api::GATEWAY_TAG;
+use torii_resource::kinds::{self, MeshGateway};
 use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags, match_rank};
 use torii_resource::{AdmissionContext, CompactMap, Kind as _, Mode, ParsedResource, Resource};
@@ -84,8 +85,16 @@ fn check_privileges(
     self_registered: bool,
     allow_name_only: bool,
 ) -> Result<(), TokenError> {
+    let is_builtin = DataplaneRole::of(dataplane) == DataplaneRole::BuiltinGateway;
+    // This tag gives a proxy the keys of a Gateway, so permission to write a Dataplane is not enough.
+    if is_builtin
+        && !claims.tags.contains_key(GATEWAY_TAG)
+        && kinds::Dataplane::tags(dataplane).contains_key(GATEWAY_TAG)
+    {
+        let tag = GATEWAY_TAG.to_owned();
+        return Err(TokenError::UnlistedTag { tag });
+    }
     if allow_name_only && claims.is_untyped() {
-        let is_builtin = DataplaneRole::of(dataplane) == DataplaneRole::BuiltinGateway;
         return match is_builtin && claims.tags.contains_key(SERVICE) {
             true => claims.check_least_privilege(dataplane),
             false => Ok(()),

@@ -55,11 +55,16 @@ impl<T> AuxStream<T> {
     /// # Errors
     /// Fails if the Dataplane was deleted or no longer matches the token.
     pub(crate) async fn next(&mut self) -> Result<Option<T>, Status> {
-        let Ok(Some(message)) = self.inbound.message().await else {
+        let Some(message) = self.next_even_if_deleted().await else {
             return Ok(None);
         };
         self.current_dataplane()?;
         Ok(Some(message))
+    }
+
+    /// Like [`next`](Self::next), but does not require that the Dataplane still exists.
+    pub(crate) async fn next_even_if_deleted(&mut self) -> Option<T> {
+        self.inbound.message().await.ok()?
     }
 
     /// Returns the proxy's current Dataplane.

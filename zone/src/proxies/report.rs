@@ -13,6 +13,7 @@ use torii_proto::torii::status::v1::{
     ProxyActivity, ProxyReport, ProxyType, Rejection, ServedGateway, TagSet,
 };
 use torii_resource::Revision;
+use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::tags::{SERVICE, Tags};
 
 /// The known state of an expected proxy.
@@ -115,6 +116,12 @@ fn not_serving_reason(expected: &ExpectedProxy, proxy_type: ProxyType) -> String
         return "Envoy has not responded for several seconds".to_owned();
     }
     if proxy_type == ProxyType::BuiltinGateway && expected.gateway.is_none() {
+        let tags = expected.networking.iter().flat_map(|it| &it.gateway);
+        if let Some(gateway) = tags.filter_map(|it| it.tags.get(GATEWAY_TAG)).next_back() {
+            return format!(
+                "Gateway {gateway} is not accepted in this zone and mesh, so this proxy has no listeners"
+            );
+        }
         return "no MeshGateway selects this proxy, so it has no listeners".to_owned();
     }
     String::new()

@@ -26,12 +26,15 @@ mod virtual_host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::OrdMap;
+
 use torii_ir::{self as ir, Diagnostic, DiagnosticLocation, Diagnostics, ResourceRef};
 use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::tags::Tags;
 use torii_resource::{ResourceKey, kinds};
 
+use crate::gateway_api::{ApiInput, GatewayApiTranslator};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::{ineffective, listener, policies};
 use crate::policy::{access_log, mesh_proxy_patch, proxy_template, tracing};
@@ -47,7 +50,9 @@ use route_warnings::RouteWarnings;
 use tcp::CachedTcpRoute;
 use telemetry::GatewayTelemetry;
 
+pub(crate) use clusters::set;
 pub use proxy::ProxyTranslator;
+pub(crate) use route_table::tags_header;
 
 /// The IR of a gateway group, and what could not be translated.
 #[derive(Clone, Debug)]
@@ -83,6 +88,20 @@ pub struct Translator {
     certificates: CertificateCache,
     secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
     proxies: Arc<ProxyTranslator>,
+    api: GatewayApiTranslator,
+}
+
+/// The fields of [`ir::Gateway`] that depend on the gateway's API.
+pub(crate) struct Routing {
+    pub(crate) source: Option<ir::Source>,
+    pub(crate) listeners: Arc<[ir::Listener]>,
+    pub(crate) route_tables: BTreeMap<Arc<str>, Arc<ir::RouteTable>>,
+    pub(crate) clusters: OrdMap<Arc<str>, Arc<ir::Cluster>>,
+    pub(crate) endpoints: OrdMap<Arc<str>, Arc<ir::Endpoints>>,
+    /// Without the CA bundles of meshes.
+    pub(crate) secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
+    /// Whether a cluster may connect to another proxy.
+    pub(crate) sends_to_mesh: bool,
 }
 
 /// Changes since the previous translation, other than those to virtual hosts and routes.
@@ -112,23 +131,27 @@ impl Translator {
 
     fn update(&mut self, view: &GatewayGroupView) -> Translation {
         let mut report = Diagnostics::default();
-        let changes = self.diff_view(view);
-        self.update_routes(view);
-        self.policy_routes
-            .update(self.view.as_deref(), view, &mut report);
+        let Routing {
+            source,
+            listeners,
+            route_tables,
+            clusters,
+            endpoints,
+            mut secrets,
+            sends_to_mesh,
+        } = match ApiInput::of(view) {
+            Some(input) => {
+                let previous = self.view.as_deref().and_then(ApiInput::of);
+                self.api.update(previous, input, &mut report)
+            }
+            None => self.update_mesh_gateway(view, &mut report),
+        };
         let mesh = &view.upstreams.mesh;
-        let resource = view
-            .gateway
-            .as_ref()
-            .map(|gateway| ResourceRef::from_key::<kinds::MeshGateway>(&gateway.key));
-        let (listeners, mut secrets) =
-            self.update_listeners(view, resource.as_ref(), &changes, &mut report);
-        self.clusters.flush(view, &changes.policies);
-
-        let own_ca = mesh.mtls().is_some() && self.clusters.any_in_mesh();
+        let own_ca = mesh.mtls().is_some() && sends_to_mesh;
         let mut chains = listeners.iter().flat_map(|listener| &listener.chains);
         let all_cas = chains.any(|chain| chain.tls == ir::DownstreamTls::Mesh);
-        secrets.extend(secrets::trust_bundles(view, own_ca, all_cas, &mut report));
+        let bundles = secrets::trust_bundles(view, own_ca, all_cas, &mut report).into_iter();
+        secrets.extend(bundles.map(|(name, secret)| (name, Arc::new(secret))));
         self.secrets = secrets::keep_unchanged(&self.secrets, secrets);
 
         let service: Arc<str> = name::service(&view.tags).unwrap_or_default().into();
@@ -138,7 +161,7 @@ impl Translator {
             mesh: mesh.name.clone(),
             service: service.clone(),
             telemetry: GatewayTelemetry::new(view, &listeners),
-            listeners: listeners.into(),
+            listeners,
             log: log.cloned(),
             trace: trace.cloned(),
         };
@@ -146,17 +169,14 @@ impl Translator {
             self.proxies = Arc::new(proxies);
         }
 
-        let tables = self.route_tables.iter();
         let gateway = ir::Gateway {
-            source: resource.map(|resource| resource.field("conf")),
+            source,
             mesh: mesh.name.clone(),
             zone: view.upstreams.zone.clone(),
             listeners: self.proxies.listeners.clone(),
-            route_tables: tables
-                .map(|(name, table)| (name.clone(), table.ir()))
-                .collect(),
-            clusters: self.clusters.clusters.clone(),
-            endpoints: self.clusters.endpoints.clone(),
+            route_tables,
+            clusters,
+            endpoints,
             secrets: self.secrets.clone(),
             needs_identity: own_ca || all_cas,
             rate_limits: policies::rate_limits(view),
@@ -167,13 +187,45 @@ impl Translator {
             service,
         };
         ineffective::report(view, &mut report);
-        self.report_cached_diagnostics(&mut report);
         let (errors, notes) = report.finish();
         Translation {
             gateway,
             proxies: self.proxies.clone(),
             errors,
             notes,
+        }
+    }
+
+    /// Translates the listeners and routes of Kuma's kinds.
+    fn update_mesh_gateway(
+        &mut self,
+        view: &GatewayGroupView,
+        report: &mut Diagnostics,
+    ) -> Routing {
+        let changes = self.diff_view(view);
+        self.update_routes(view);
+        self.policy_routes
+            .update(self.view.as_deref(), view, report);
+        let resource = view
+            .gateway
+            .as_ref()
+            .map(|gateway| ResourceRef::from_key::<kinds::MeshGateway>(&gateway.key));
+        let (listeners, secrets) = self.update_listeners(view, resource.as_ref(), &changes, report);
+        self.clusters.flush(view, &changes.policies);
+        self.report_cached_diagnostics(report);
+        let tables = self.route_tables.iter();
+        Routing {
+            source: resource.map(|resource| resource.field("conf")),
+            listeners: listeners.into(),
+            route_tables: tables
+                .map(|(name, table)| (name.clone(), table.ir()))
+                .collect(),
+            clusters: self.clusters.clusters.clone(),
+            endpoints: self.clusters.endpoints.clone(),
+            secrets: (secrets.into_iter())
+                .map(|(name, secret)| (name, Arc::new(secret)))
+                .collect(),
+            sends_to_mesh: self.clusters.any_in_mesh(),
         }
     }
 
@@ -251,32 +303,9 @@ impl Translator {
                 self.clusters.invalidate_policies(&listener.tags);
             }
         }
-        let all_changed = previous.upstreams.mesh != view.upstreams.mesh
-            || previous.upstreams.egresses != view.upstreams.egresses
-            || previous.upstreams.remote_ingress_count != view.upstreams.remote_ingress_count
-            || previous.upstreams.local_addresses != view.upstreams.local_addresses
-            || previous.upstreams.hosts != view.upstreams.hosts
-            || previous.upstreams.secrets != view.upstreams.secrets
-            || previous.upstreams.externals != view.upstreams.externals
-            || !previous.has_same_permissions(view);
-        let local = difference(&previous.upstreams.services, &view.upstreams.services);
-        let remote = difference(
-            &previous.upstreams.remote_services,
-            &view.upstreams.remote_services,
-        );
-        let backends = difference(&previous.upstreams.backends, &view.upstreams.backends);
-        let services: BTreeSet<Arc<str>> = local
-            .into_iter()
-            .map(|(service, _)| service)
-            .chain(remote.into_iter().map(|(service, _)| service))
-            .chain(backends.into_iter().map(|(service, _)| service))
-            .collect();
-        let changed_clusters = if all_changed {
-            self.clusters.invalidate_services(None, view)
-        } else if services.is_empty() {
-            BTreeSet::new()
-        } else {
-            self.clusters.invalidate_services(Some(&services), view)
+        let changed_clusters = match changed_services(previous, view) {
+            Some(services) if services.is_empty() => BTreeSet::new(),
+            services => self.clusters.invalidate_services(services.as_ref(), view),
         };
         ViewChanges {
             changed_clusters,
@@ -309,9 +338,40 @@ impl Translator {
     }
 }
 
+/// Returns the mesh services whose clusters or endpoints may differ between two views, or `None` if
+/// those of all services may.
+pub(crate) fn changed_services(
+    previous: &GatewayGroupView,
+    view: &GatewayGroupView,
+) -> Option<BTreeSet<Arc<str>>> {
+    let all_changed = previous.upstreams.mesh != view.upstreams.mesh
+        || previous.upstreams.egresses != view.upstreams.egresses
+        || previous.upstreams.remote_ingress_count != view.upstreams.remote_ingress_count
+        || previous.upstreams.local_addresses != view.upstreams.local_addresses
+        || previous.upstreams.hosts != view.upstreams.hosts
+        || previous.upstreams.secrets != view.upstreams.secrets
+        || previous.upstreams.externals != view.upstreams.externals
+        || !previous.has_same_permissions(view);
+    let local = difference(&previous.upstreams.services, &view.upstreams.services);
+    let remote = difference(
+        &previous.upstreams.remote_services,
+        &view.upstreams.remote_services,
+    );
+    let backends = difference(&previous.upstreams.backends, &view.upstreams.backends);
+    let services: BTreeSet<Arc<str>> = local
+        .into_iter()
+        .map(|(service, _)| service)
+        .chain(remote.into_iter().map(|(service, _)| service))
+        .chain(backends.into_iter().map(|(service, _)| service))
+        .collect();
+    (!all_changed).then_some(services)
+}
+
 /// Returns whether the cache built for `previous` is valid for `view`.
 fn can_reuse_cache(previous: &GatewayGroupView, view: &GatewayGroupView) -> bool {
+    let api = |view| ApiInput::of(view).map(ApiInput::resource);
     previous.tags == view.tags
+        && api(previous) == api(view)
         && previous.upstreams.mesh.name == view.upstreams.mesh.name
         && previous.upstreams.zone == view.upstreams.zone
         && previous.upstreams.ipv6 == view.upstreams.ipv6

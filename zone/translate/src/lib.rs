@@ -2,7 +2,8 @@
 //!
 //! [`Translator`] turns the index's view of a gateway group into an [`ir::Gateway`]. The `kuma`
 //! module holds the rules of Kuma's API: listeners, hostnames, routes and policy selection, and
-//! `targetref` those of MeshHTTPRoute and MeshTCPRoute. The `gateway` module assembles their results
+//! `targetref` those of MeshHTTPRoute and MeshTCPRoute, and `gateway_api` those of the Kubernetes
+//! Gateway API. The `gateway` module assembles their results
 //! and caches them, so that the cost of a translation is proportional to the change.
 //!
 //! Sidecars, zone ingresses and zone egresses have no complete IR yet. Their renderers call
@@ -13,6 +14,7 @@
 //! [`ir::Gateway`]: torii_ir::Gateway
 
 mod gateway;
+mod gateway_api;
 mod kuma;
 pub mod last_known_good;
 pub mod outbound;

@@ -82,6 +82,7 @@ impl Zone {
         self.revision += 1;
         self.desired.send_replace(Some(Arc::new(DesiredConfig {
             revision: Revision(self.revision),
+            local_revision: Revision::ZERO,
             snapshot: Arc::new(rendered.resources),
         })));
         Ok(())

@@ -11,6 +11,8 @@ use torii_resource::kind::Descriptor;
 use torii_resource::meta::label;
 use torii_resource::{Access, Scope};
 
+use super::gateway_columns;
+use crate::commands::kind_arg::has_namespace;
 use crate::output::age::{remaining, since};
 use crate::output::table::TextTable;
 
@@ -21,14 +23,14 @@ pub(super) const ZONES: &str = "torii.io/in-zones";
 pub(super) const LIVE: &str = "torii.io/live";
 
 /// A kind-specific column.
-struct Column {
+pub(super) struct Column {
     header: &'static str,
     /// Shown only with `-o wide`.
     wide: bool,
     value: fn(&Value) -> String,
 }
 
-const fn column(header: &'static str, value: fn(&Value) -> String) -> Column {
+pub(super) const fn column(header: &'static str, value: fn(&Value) -> String) -> Column {
     Column {
         header,
         wide: false,
@@ -36,7 +38,7 @@ const fn column(header: &'static str, value: fn(&Value) -> String) -> Column {
     }
 }
 
-const fn wide_column(header: &'static str, value: fn(&Value) -> String) -> Column {
+pub(super) const fn wide_column(header: &'static str, value: fn(&Value) -> String) -> Column {
     Column {
         header,
         wide: true,
@@ -142,7 +144,7 @@ fn columns(kind: &str) -> &'static [Column] {
             }
         }
         "Mesh" => &const { [column("MTLS", |mesh| text(&mesh["mtls"]["enabledBackend"]))] },
-        _ => &[],
+        kind => gateway_columns::columns(kind),
     }
 }
 
@@ -159,6 +161,7 @@ pub(super) fn render_table(
     };
     let mut headers = match kind.scope {
         Scope::Mesh => vec!["MESH", "NAME"],
+        Scope::Global if has_namespace(kind) => vec!["NAMESPACE", "NAME"],
         Scope::Global => vec!["NAME"],
     };
     headers.extend(kind_columns().map(|column| column.header));
@@ -177,7 +180,10 @@ pub(super) fn render_table(
         if kind.scope == Scope::Mesh {
             cells.push(text(&resource["mesh"]));
         }
-        cells.push(text(&resource["name"]));
+        match has_namespace(kind) {
+            true => cells.extend(gateway_columns::namespace_and_name(resource)),
+            false => cells.push(text(&resource["name"])),
+        }
         cells.extend(kind_columns().map(|column| (column.value)(resource)));
         cells.push(since(&text(&resource["creationTime"]), now));
         if is_secret {
@@ -194,20 +200,23 @@ pub(super) fn render_table(
 /// Returns the remaining validity of the certificate in a Secret, or an empty string if it has
 /// none.
 fn certificate_validity(secret: &Value, now: Timestamp) -> String {
-    let data = BASE64.decode(text(&secret["data"])).unwrap_or_default();
+    let data = match secret["spec"]["certificate"].as_str() {
+        Some(pem) => pem.into(),
+        None => BASE64.decode(text(&secret["data"])).unwrap_or_default(),
+    };
     Validity::from_pem(&data).map_or_else(String::new, |validity| remaining(validity.until, now))
 }
 
-fn text(value: &Value) -> String {
+pub(super) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-fn items(value: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
 /// Joins values as `a, b`, or abbreviates them as `a +1` if the result is too long.
-fn abbreviate(mut texts: Vec<String>) -> String {
+pub(super) fn abbreviate(mut texts: Vec<String>) -> String {
     const MAX_WIDTH: usize = 36;
     texts.dedup();
     let joined = texts.join(", ");

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use torii_api::WatchChange;
 
+use crate::commands::edit::as_written;
 use crate::commands::kind_arg;
 use crate::error::Failure;
 use crate::output::{print_streaming, serialize_document};
@@ -36,10 +37,11 @@ pub(super) async fn watch(
         .collect();
     client
         .watch(&kinds, from, |revision, change| {
-            if !is_selected(&change, get, target) {
+            let kind = kind_arg::find(&change.r#type)?;
+            if !is_selected(&change, get, target) || !get.scope.has_in_namespace(kind, &change.name)
+            {
                 return Ok(());
             }
-            let kind = kind_arg::find(&change.r#type)?;
             let title = kind_arg::title(kind, &change.mesh, &change.name);
             let action = match &change.resource {
                 None => {
@@ -73,18 +75,21 @@ fn document(change: WatchChange, revision: u64) -> Value {
         name,
         resource,
     } = change;
-    resource.unwrap_or_else(|| match mesh.as_str() {
-        "" => json!({"type": r#type, "name": name, DELETED_FIELD: revision}),
-        mesh => json!({"type": r#type, "mesh": mesh, "name": name, DELETED_FIELD: revision}),
-    })
+    resource
+        .map(as_written)
+        .unwrap_or_else(|| match mesh.as_str() {
+            "" => json!({"type": r#type, "name": name, DELETED_FIELD: revision}),
+            mesh => json!({"type": r#type, "mesh": mesh, "name": name, DELETED_FIELD: revision}),
+        })
 }
 
 fn is_selected(change: &WatchChange, get: &Get, target: &GetTarget) -> bool {
     let name_matches = match target {
-        GetTarget::One(_, name) => *name == change.name,
+        GetTarget::One(kind, name) => get.scope.key(kind, name).name == change.name,
         _ => true,
     };
-    name_matches && (get.all_meshes || change.mesh.is_empty() || change.mesh == get.mesh_arg.mesh())
+    name_matches
+        && (get.all_meshes || change.mesh.is_empty() || change.mesh == get.scope.mesh_arg.mesh())
 }
 
 #[cfg(test)]

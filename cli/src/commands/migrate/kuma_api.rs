@@ -146,7 +146,7 @@ impl KumaApi {
 
 /// Returns the kinds to ask for if Kuma is too old to list its own.
 fn known_kinds() -> Vec<KindPath> {
-    let kinds = registry::KINDS.iter().map(|kind| &kind.descriptor);
+    let kinds = registry::kuma_kinds().map(|kind| &kind.descriptor);
     let kinds = kinds.filter(|kind| kind.access != Access::Internal);
     let paths = kinds.flat_map(|kind| {
         let scope = match kind.scope {

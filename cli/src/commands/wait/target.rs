@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use torii_api_types::gateway_api::is_waiting;
 use torii_api_types::status::{
     ProblemCategory, PropagationStatus, ProxyState, ReportedProblem, ReportedProxy,
     ReportedProxyType, ReportedZone, ResourceScope, Severity, Status, proxy_problems,
@@ -205,7 +206,9 @@ impl WaitTarget {
         // Whoever deletes a gateway, route or mesh expects what depended on it to be unserved.
         let removes_traffic = self.resources.iter().any(|(scope, write)| {
             *write == WriteKind::Deleted
-                && (scope.needs_gateway() || scope.key().kind.as_str() == Mesh::DESCRIPTOR.name)
+                && (scope.needs_gateway()
+                    || is_api_parent(scope)
+                    || scope.key().kind.as_str() == Mesh::DESCRIPTOR.name)
         });
         // Whoever writes a gateway together with its routes may be replacing the earlier routes.
         let replaces_routes = self.written().any(ResourceScope::is_gateway_route);
@@ -214,7 +217,16 @@ impl WaitTarget {
             let mut written = self.written();
             let is_own = written.any(|scope| scope.is_affected_by(problem, &status.zones));
             let is_caused = is_new && self.is_in_mesh(&problem.mesh);
+            let is_own_api = is_own
+                && self
+                    .written()
+                    .any(|scope| scope.is_gateway_api() && scope.is_affected_by(problem, &[]));
             match problem.category {
+                _ if is_waiting(problem) => is_own_api.then(|| ReportedProblem {
+                    severity: Severity::Error,
+                    ..problem.clone()
+                }),
+                ProblemCategory::NoEffect if is_own_api => Some(problem.clone()),
                 // `evaluate` judges these at the requested revision.
                 ProblemCategory::Proxy | ProblemCategory::ControlPlane => None,
                 ProblemCategory::NoEffect if is_own && problem.is_error() => None,
@@ -265,6 +277,11 @@ impl WaitTarget {
             ..ReportedProblem::default()
         })
     }
+}
+
+/// Returns whether routes of Gateway API attach to the resource.
+fn is_api_parent(scope: &ResourceScope) -> bool {
+    ["Gateway", "ListenerSet"].contains(&scope.key().kind.as_str())
 }
 
 /// Identifies a problem regardless of its proxies and its reason, which can contain a time.

@@ -1,8 +1,9 @@
 //! Generates `resources.md` from the kind registry and the protobuf descriptors.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use torii_resource::gateway_api::is_kind;
 use torii_resource::kind::{Access, Descriptor, Scope};
-use torii_resource::registry::KINDS;
+use torii_resource::registry::{KINDS, kuma_kinds};
 
 use torii_testing::reference_page::{check, code, table};
 
@@ -32,6 +33,12 @@ and Workload.
 KubernetesService is not a Kuma kind. `torii-kube` writes it, it stays in its zone, and sidecars
 [route its addresses](../concepts/kubernetes-addresses.md) through the mesh.";
 
+const GATEWAY_API_KINDS: &str = "\
+## Gateway API kinds
+
+These are the kinds of Kubernetes Gateway API and the objects that they refer to. You write them as Kubernetes objects: see
+[Gateway API objects](gateway-api-objects.md).";
+
 const FIELDS: &str = "\
 ## Fields
 
@@ -40,8 +47,9 @@ In a path, `[]` stands for each element of a list and `*` for each value of a ma
 
 #[test]
 fn page_is_up_to_date() {
-    let (json, protobuf): (Vec<_>, Vec<_>) = KINDS
-        .iter()
+    let all = KINDS.iter().map(|kind| &kind.descriptor);
+    let gateway_api: Vec<_> = all.filter(|kind| is_kind(kind.name)).collect();
+    let (json, protobuf): (Vec<_>, Vec<_>) = kuma_kinds()
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.access != Access::Internal)
         .partition(|kind| kind.is_json());
@@ -50,6 +58,8 @@ fn page_is_up_to_date() {
         overview(&protobuf),
         JSON_KINDS.to_owned(),
         overview(&json),
+        GATEWAY_API_KINDS.to_owned(),
+        overview(&gateway_api),
         FIELDS.to_owned(),
     ];
     for kind in protobuf {
@@ -69,6 +79,7 @@ fn overview(kinds: &[&Descriptor]) -> String {
         };
         let scope = match kind.scope {
             Scope::Mesh => "mesh",
+            Scope::Global if kind.namespaced && is_kind(kind.name) => "namespace",
             Scope::Global => "global",
         };
         let written_on = match (kind.sync.provided_by_global, kind.sync.provided_by_zone) {

@@ -35,6 +35,7 @@ guides! {
     audit_log: "observability/audit-log.md", one_zone;
     metrics_and_alerts: "observability/metrics-and-alerts.md", one_zone;
     tracing: "observability/tracing.md", one_zone;
+    traffic: "observability/traffic.md", one_zone;
     backup_and_restore: "operations/backup-and-restore.md", full_demo;
     cli: "operations/cli.md", one_zone;
     global_nodes: "operations/global-nodes.md", full_demo;

@@ -238,7 +238,8 @@ async fn check_exports(site: &KumaSite) {
             let command = format!("{export} && torii migrate -f e.yaml --dry-run --allow-missing");
             let report = site.runner.run(&command).await;
             assert_eq!(
-                !report.contains("\nmissing "),
+                !report.contains("\nmissing ")
+                    && !report.contains("export with --format universal"),
                 // The Kubernetes format drops the labels of a Universal Kuma.
                 is_complete && format == "universal",
                 "{export}\n{report}"

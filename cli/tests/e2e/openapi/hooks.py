@@ -66,6 +66,11 @@ def labels():
     return {"kuma.io/origin": "zone"} if call("GET", "/config").json()["mode"] == "zone" else {}
 
 
+def new_name(plural, name):
+    """Adds the namespace that the names of most Gateway API kinds need."""
+    return f"{name}.default" if existing(plural)["name"] == "example.default" else name
+
+
 def copy_of(plural, name):
     return {**existing(plural), "name": name, "labels": labels()}
 
@@ -103,6 +108,8 @@ def make_valid(case):
             case.query = {"after": 1}
         case "watchPropagation":
             case.path_parameters = {"revision": 1}
+        case "putGatewayDeployments":
+            body = []
         case "compactHistory":
             case.query = {"before": 2}
         case "recordStandbyRevision":
@@ -134,7 +141,7 @@ def make_valid(case):
         case "acknowledgeTrustBundle":
             body = {"digest": "unknown"}
         case _ if case.method in ("PUT", "DELETE") and not case.path.startswith("/torii"):
-            name = case.path_parameters["name"] = case.method.lower()
+            name = case.path_parameters["name"] = new_name(plural, case.method.lower())
             if case.method == "PUT":
                 body = copy_of(plural, name)
             elif "200" in case.operation.definition.raw["responses"]:
@@ -150,7 +157,7 @@ def aim(case):
     _, parameters = existing_target(case.path)
     if case.method != "GET" and "name" in parameters:
         # Later requests need the existing resource unchanged.
-        parameters["name"] = "random"
+        parameters["name"] = "random.default" if parameters["name"] == "example.default" else "random"
     case.path_parameters.update(parameters)
     if isinstance(case.body, dict):
         case.body.update({key: value for key, value in parameters.items() if isinstance(case.body.get(key), str)})

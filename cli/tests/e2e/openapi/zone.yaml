@@ -30,3 +30,5 @@ networking:
 ---
 {type: KubernetesService, name: example.shop, labels: {kuma.io/origin: zone},
   spec: {clusterIPs: [10.96.0.3], ports: [{port: 80, service: example_shop_svc_80}], meshes: [default]}}
+---
+{type: BackendService, name: example.default, spec: {ports: [{port: 80, endpoints: [{address: 192.0.2.4, port: 8080}]}]}}

@@ -8,6 +8,7 @@ use serde::Deserialize;
 
 use torii_proto::kuma::mesh::v1alpha1::Selector;
 use torii_resource::format::ParsedResource;
+use torii_resource::gateway_api::{self, GATEWAY_TAG, ParentRef, SourceMeta};
 use torii_resource::kinds::{
     Mesh, MeshGateway, MeshGatewayRoute, MeshHTTPRoute, MeshTCPRoute, Secret,
 };
@@ -44,6 +45,8 @@ enum SelectionRule {
     /// A targetRef policy that restricts access, with the tags that its sidecars have. Labels are
     /// not reported, so any sidecar with these tags counts.
     Security(Tags),
+    /// A Gateway API object, with its Gateways as `NAMESPACE/NAME` if its spec names all of them.
+    GatewayApi(Option<Vec<String>>),
     /// All proxies of the mesh.
     Mesh,
     /// The resource does not say which proxies use it.
@@ -81,6 +84,25 @@ fn selected_tags(resource: &Resource) -> Option<Tags> {
     (!policy.is_shadow()).then_some(tags)
 }
 
+/// Returns the Gateways of a Gateway, or of a route whose parents are all Gateways.
+fn api_gateways(resource: &Resource) -> Option<Vec<String>> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Route {
+        parent_refs: Vec<ParentRef>,
+    }
+    let name = SourceMeta::of(resource).name;
+    if resource.key.kind.as_str() == "Gateway" {
+        return Some(vec![name.to_string()]);
+    }
+    let route: Route = serde_json::from_slice(&resource.spec).ok()?;
+    let gateway = |parent: &ParentRef| match parent.target(&name.namespace)? {
+        ("Gateway", gateway) => Some(gateway.to_string()),
+        _ => None,
+    };
+    route.parent_refs.iter().map(gateway).collect()
+}
+
 impl ResourceScope {
     /// The kinds whose resources can be routes of a builtin gateway.
     pub const ROUTE_KINDS: [&str; 3] = [
@@ -104,6 +126,7 @@ impl ResourceScope {
                     SelectionRule::GatewayRoute(Box::new(target))
                 }),
             kind if kind == Secret::DESCRIPTOR.name => SelectionRule::Secret,
+            kind if gateway_api::is_kind(kind) => SelectionRule::GatewayApi(api_gateways(resource)),
             "MeshTrafficPermission" | "MeshTLS" | "MeshPassthrough" => {
                 selected_tags(resource).map_or(SelectionRule::Unknown, SelectionRule::Security)
             }
@@ -151,6 +174,11 @@ impl ResourceScope {
         self.is_gateway_route() || matches!(self.rule, SelectionRule::Gateway(_))
     }
 
+    /// Returns whether the resource is a Gateway API object. Its status says whether it is served.
+    pub fn is_gateway_api(&self) -> bool {
+        matches!(self.rule, SelectionRule::GatewayApi(_))
+    }
+
     /// Returns whether the resource is a route for builtin gateways.
     pub fn is_gateway_route(&self) -> bool {
         matches!(
@@ -162,7 +190,8 @@ impl ResourceScope {
     /// Returns whether the resource configures a proxy of `zone`. The answer errs toward `true` for
     /// a proxy that has no problem, because a zone reports less about it.
     pub fn selects(&self, zone: &str, proxy: &ReportedProxy) -> bool {
-        if proxy.mesh() != self.mesh() || self.zone.as_ref().is_some_and(|own| own != zone) {
+        let is_in_mesh = proxy.mesh() == self.mesh() || self.is_gateway_api();
+        if !is_in_mesh || self.zone.as_ref().is_some_and(|own| own != zone) {
             return false;
         }
         match &self.rule {
@@ -196,6 +225,14 @@ impl ResourceScope {
             {
                 let mut tags = proxy.tags.iter();
                 proxy.tags.is_empty() || tags.any(|tags| match_rank(selector, tags).is_some())
+            }
+            SelectionRule::GatewayApi(gateways) => {
+                let mut served = proxy.tags.iter().filter_map(|tags| tags.get(GATEWAY_TAG));
+                proxy.gateway.is_some()
+                    && served.any(|served| match gateways {
+                        Some(gateways) => gateways.contains(served),
+                        None => proxy.state != ProxyState::Disconnected,
+                    })
             }
             SelectionRule::Mesh => true,
             SelectionRule::Security(_) | SelectionRule::Unknown => {
@@ -263,12 +300,15 @@ impl ResourceScope {
         if !self.needs_gateway() {
             return None;
         }
-        let selected = self.proxies(zones).count();
         let problems = zones.iter().flat_map(|zone| &zone.problems);
         let without_effect = problems
             .filter(|problem| problem.category == ProblemCategory::NoEffect)
             .filter(|problem| problem.resource == self.title)
-            .map(|problem| u64::from(problem.other_proxies) + 1);
+            .map(|problem| u64::from(problem.other_proxies) + 1)
+            .sum::<u64>();
+        // One more proxy settles it, however many zones there are.
+        let enough = usize::try_from(without_effect + 1).unwrap_or(usize::MAX);
+        let selected = self.proxies(zones).take(enough).count();
         let reason = match &self.rule {
             SelectionRule::Gateway(_) if selected == 0 => {
                 "no gateway serves it: start a builtin gateway with matching tags, or correct the selectors"
@@ -279,7 +319,7 @@ impl ResourceScope {
             _ if selected == 0 => {
                 "no gateway serves it: start a gateway with a listener that has matching tags, or correct the selectors"
             }
-            _ if without_effect.sum::<u64>() >= selected as u64 => {
+            _ if without_effect >= selected as u64 => {
                 "no gateway serves it: select a listener that has the route's protocol and hostnames"
             }
             _ => return None,
@@ -317,6 +357,7 @@ impl ResourceScope {
                 SelectionRule::Secret => listener.secrets.contains(&self.key.name),
                 SelectionRule::Policy(_)
                 | SelectionRule::Security(_)
+                | SelectionRule::GatewayApi(_)
                 | SelectionRule::Mesh
                 | SelectionRule::Unknown => false,
             })

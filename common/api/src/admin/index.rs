@@ -8,7 +8,7 @@ use serde::Serialize;
 pub use torii_api_types::tokens::WhoAmI;
 use torii_auth::Identity;
 use torii_resource::kinds::Config;
-use torii_resource::registry::KINDS;
+use torii_resource::registry;
 use torii_resource::{Access, Descriptor, Mode, ResourceKey, Scope};
 use torii_store::View;
 use utoipa::ToSchema;
@@ -54,7 +54,7 @@ pub(crate) async fn index(request: AuthenticatedRequest) -> Response {
         version: info.version.clone(),
         instance_id: info.instance_id.clone(),
         cluster_id: cluster_id(&request.api.store.view()),
-        gui: "",
+        gui: "/gui",
         based_on_kuma: ServerInfo::KUMA_VERSION,
     };
     json::response(StatusCode::OK, &document)
@@ -186,15 +186,14 @@ struct KindDocument {
     singular_display_name: String,
 }
 
-/// Lists the resource kinds.
+/// Lists the resource kinds, except those of Gateway API.
 #[utoipa::path(
     get, path = "/_resources", operation_id = "listKinds", tag = "System",
     responses((status = 200, description = "The kinds.", body = Kinds)),
 )]
 pub(crate) async fn kinds(request: AuthenticatedRequest) -> Response {
-    let served = KINDS
-        .iter()
-        .filter(|kind| kind.descriptor.access != Access::Internal);
+    // kumactl and Kuma's GUI read this list, and cannot handle the kinds of Gateway API.
+    let served = registry::kuma_kinds().filter(|kind| kind.descriptor.access != Access::Internal);
     let document = Kinds {
         resources: served
             .map(|kind| kind_document(&kind.descriptor, &request.api.mode))
@@ -268,7 +267,7 @@ mod tests {
 
     #[test]
     fn kind_document_has_path_and_read_only_flag() {
-        for kind in KINDS {
+        for kind in registry::kuma_kinds() {
             let document = kind_document(&kind.descriptor, &Mode::Zone("east".into()));
             assert_eq!(document.path, kind.descriptor.plural);
             assert_eq!(

@@ -7,14 +7,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use axum::Extension;
+use axum::extract::Query;
 use axum::response::Response;
 use futures::future::BoxFuture;
 use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
+use torii_api_types::gateway_routes::{GatewayRouteList, RouteListParameters};
 use torii_api_types::parameters::{ConfigDumpParameter, ZoneParameter};
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_auth::Action;
 use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery};
+use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery, RoutesQuery};
 use torii_resource::Kind as _;
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use utoipa_axum::routes;
@@ -68,6 +70,7 @@ pub fn routes() -> Routes {
         .route(READ, || routes!(explain_gateway_request))
         .route(READ, || routes!(explain_client_request))
         .route(READ, || routes!(config_by_name))
+        .route(READ, || routes!(list_routes))
         .route(READ, || routes!(config_by_type))
         .route(READ, || routes!(dataplane_dump))
         .route(READ, || routes!(ingress_dump))
@@ -136,6 +139,36 @@ async fn config_by_name(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let subject = config_subject(mesh, name, ConfigForm::ByName);
+    run_query(source, subject, &request).await
+}
+
+/// Lists the routes of a builtin gateway in match order, with their policies and backends.
+#[utoipa::path(
+    get,
+    path = "/torii/proxies/{mesh}/{name}/routes",
+    operation_id = "listGatewayRoutes",
+    tag = "Proxies",
+    params(ZoneParameter, RouteListParameters),
+    responses(
+        (status = 200, description = "A page of routes.", body = GatewayRouteList),
+        (status = 404, description = "The proxy does not exist or is not a builtin gateway."),
+        (status = 502, description = "The zone of the proxy is unreachable."),
+    ),
+)]
+async fn list_routes(
+    source: Extension<ProxyQueries>,
+    UrlPath((mesh, name)): UrlPath<(String, String)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let Query(page) = Query::<RouteListParameters>::try_from_uri(&request.uri)
+        .map_err(|error| Problem::bad_request(error.body_text()))?;
+    let subject = Subject::Routes(RoutesQuery {
+        mesh,
+        name,
+        offset: page.offset.unwrap_or(0),
+        size: page.size.unwrap_or(50),
+        search: page.search.unwrap_or_default(),
+    });
     run_query(source, subject, &request).await
 }
 

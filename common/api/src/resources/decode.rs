@@ -43,10 +43,12 @@ fn type_mismatch_problem(bytes: &[u8], url_key: &ResourceKey) -> Option<Problem>
     struct Header {
         #[serde(default)]
         r#type: String,
+        /// Set in Kubernetes format, where `type` is that of a Secret.
+        kind: Option<String>,
     }
     let header: Header = serde_json::from_slice(bytes).ok()?;
     let reason = "type from the URL has to be the same as in body";
-    (header.r#type != url_key.kind.as_str())
+    (header.kind.is_none() && header.r#type != url_key.kind.as_str())
         .then(|| Problem::invalid_field(title::PROCESS, "type", reason))
 }
 

@@ -1,7 +1,7 @@
 //! Kuma resource identifiers (KRIs; control-plane-api §4.4).
 
 use torii_resource::meta::label;
-use torii_resource::{Resource, registry};
+use torii_resource::{Resource, gateway_api, registry};
 
 /// Kinds that have a KRI in Kuma 2.13, with their short names. In addition, every JSON kind has a
 /// KRI that uses its first short name.
@@ -19,7 +19,7 @@ pub(crate) fn short_name(kind: &str) -> &'static str {
         return short;
     }
     registry::by_name(kind)
-        .filter(|kind| kind.descriptor.is_json())
+        .filter(|entry| entry.descriptor.is_json() && !gateway_api::is_kind(kind))
         .and_then(|kind| kind.descriptor.short_names.first())
         .copied()
         .unwrap_or_default()

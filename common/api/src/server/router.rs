@@ -25,6 +25,7 @@ use crate::server::problem::Problem;
 use crate::server::routes::Routes;
 use crate::server::{http_errors, kind_routes};
 use crate::tokens::{self, token_lifecycle};
+use crate::traffic;
 
 /// Returns the router of the REST API.
 pub fn router(api: Api) -> Router {
@@ -85,6 +86,8 @@ fn system_routes() -> Routes {
         .route(WRITE, || routes!(history::undo))
         .route(READ, || routes!(watch::watch))
         .route(READ, || routes!(hostnames::read))
+        .route(Action::ReadStatus, || routes!(traffic::read))
+        .route(Action::ReadStatus, || routes!(traffic::follow))
         .route(Action::ReadAudit, || routes!(audit::read))
         .route(Action::ManageStore, || routes!(maintenance::snapshot))
         .route(Action::ManageStore, || routes!(maintenance::list_keys))

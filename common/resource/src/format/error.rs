@@ -52,7 +52,7 @@ pub struct InvalidDocument {
     /// One violation per invalid field.
     pub violations: Violations,
     /// 1-based line of each violation, or 0 if unknown.
-    pub(crate) lines: Vec<u32>,
+    pub lines: Vec<u32>,
 }
 
 impl fmt::Display for InvalidDocument {

@@ -13,7 +13,8 @@ use torii_proto::kuma::system::v1alpha1 as system;
 
 use super::document::{ParsedResource, ReadOptions};
 use super::node::DocumentNode;
-use super::{metadata, proto_json, spec};
+use super::{gateway_api, metadata, proto_json, spec, universal};
+use crate::gateway_api::{GROUP, KINDS};
 use crate::kind::{Kind as _, KindEntry, Scope};
 use crate::kinds::{Config, GlobalSecret, KubernetesService, Secret};
 use crate::meta::{Resource, ResourceKey, Stamp, label};
@@ -48,6 +49,12 @@ pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, V
     };
     if is_secret(kind) || name == Config::DESCRIPTOR.name {
         return core_object(resource, kind, system_namespace);
+    }
+    if crate::gateway_api::is_kind(name)
+        && let Ok(document) = universal::to_json(resource)
+        && let Some(object) = gateway_api::to_manifest(&document)
+    {
+        return Ok(object);
     }
     let spec = spec::decode_fields(kind, &resource.spec)?;
     let mut object = type_meta(API_VERSION, name);
@@ -174,6 +181,9 @@ pub(crate) fn read(
     node: &DocumentNode,
     options: &ReadOptions<'_>,
 ) -> Result<ParsedResource, Violations> {
+    if let Some(kind) = gateway_api::stored_kind(node) {
+        return gateway_api::read(node, kind, options);
+    }
     let mut violations = Violations::new();
     let api_version = metadata::read_string(node.get("apiVersion"), "apiVersion", &mut violations);
     let kind_name = metadata::read_string(node.get("kind"), "kind", &mut violations);
@@ -185,6 +195,10 @@ pub(crate) fn read(
                 "kind",
                 "on Kubernetes, this kind is a core v1 Secret or ConfigMap",
             );
+            None
+        }
+        (API_VERSION, name) if KINDS.contains(&name) => {
+            violations.add("apiVersion", format!("must be {GROUP}/v1"));
             None
         }
         (API_VERSION, name) => metadata::lookup_kind(name, "kind", &mut violations),
@@ -314,7 +328,7 @@ fn read_mesh(
     }
 }
 
-fn read_spec(
+pub(super) fn read_spec(
     kind: &KindEntry,
     node: &DocumentNode,
     options: &ReadOptions<'_>,

@@ -2,8 +2,8 @@
 //! control plane insights, so that users do not have to remove them from their files.
 
 use super::document::{DocumentFormat, ParseMode};
-use super::metadata;
 use super::node::DocumentNode;
+use super::{gateway_api, metadata};
 use crate::meta::label;
 
 /// Returns a user-facing reason to skip the document, or `None` if it should be parsed as a
@@ -27,6 +27,7 @@ pub(crate) fn skip_reason(
         DocumentFormat::Kubernetes if text("apiVersion").starts_with("kuma.io/") => {
             kuma_skip_reason(text("kind"), mode)
         }
+        DocumentFormat::Kubernetes if gateway_api::stored_kind(node).is_some() => None,
         DocumentFormat::Kubernetes => {
             // A Secret with a mesh label is meant for Torii whatever its type. The parser reports
             // what is missing.

@@ -90,7 +90,10 @@ pub(crate) fn check_tags(
                      or be \"*\"",
                 );
             }
-        } else if !value.bytes().all(|b| is_tag_byte(b) || b == b'_') {
+        } else if !value.bytes().all(|b| {
+            // A Gateway is named as `NAMESPACE/NAME`.
+            is_tag_byte(b) || b == b'_' || b == b'/' && key == crate::gateway_api::GATEWAY_TAG
+        }) {
             violations.add(
                 at_key(),
                 "tag value must consist of alphanumeric characters, dots, dashes, colons and underscores",

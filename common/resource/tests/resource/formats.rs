@@ -122,8 +122,8 @@ fn policies_are_printed_as_written() {
 }
 
 #[test]
-fn every_kind_round_trips_through_kubernetes() {
-    for kind in KINDS {
+fn every_kuma_kind_round_trips_through_kubernetes() {
+    for kind in registry::kuma_kinds() {
         let mut resource = example(kind.descriptor.name);
         for (name, namespace) in [("x", "kuma-system"), ("x.y.demo", "demo")] {
             name.clone_into(&mut resource.key.name);

@@ -247,7 +247,7 @@ fn classify(text: &str, mode: ParseMode) -> (Vec<String>, Vec<String>) {
 #[test]
 fn unrelated_kubernetes_objects_are_skipped() {
     let text = "apiVersion: v1
-kind: Namespace
+kind: ConfigMap
 metadata: {name: tally}
 ---
 apiVersion: v1
@@ -270,7 +270,7 @@ name: a
     let (keys, others) = classify(text, ParseMode::Write);
     assert_eq!(keys, ["Mesh a"]);
     let expected = [
-        "line 1: Namespace tally: skipped: it is a Kubernetes object",
+        "line 1: ConfigMap tally: skipped: it is a Kubernetes object",
         "line 5: Secret of-an-application: skipped: it is a Kubernetes object",
         "line 13: Secret ours: type: must be system.kuma.io/secret",
         "line 16: MeshGatewayInstance porch: kind: MeshGatewayInstance must be created with `kubectl apply` in a Kubernetes zone",

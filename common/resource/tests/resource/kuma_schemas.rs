@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use torii_resource::registry::KINDS;
+use torii_resource::registry;
 use torii_resource::schema::{self, SchemaDialect};
 
 #[test]
@@ -10,7 +10,7 @@ use torii_resource::schema::{self, SchemaDialect};
 fn specs_have_the_fields_and_enum_values_of_kuma() {
     let dir = torii_testing::shared().join("schemas/2.14.3");
     let mut differences = Vec::new();
-    let kinds = KINDS.iter().filter(|kind| kind.descriptor.is_json());
+    let kinds = registry::kuma_kinds().filter(|kind| kind.descriptor.is_json());
     for kind in kinds.filter(|kind| kind.descriptor.name != "KubernetesService") {
         let name = kind.descriptor.name;
         let text = std::fs::read_to_string(dir.join(format!("{name}.yaml"))).unwrap();

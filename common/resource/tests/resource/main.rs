@@ -7,6 +7,7 @@ mod citations;
 mod complexity;
 mod examples;
 mod formats;
+mod gateway_api;
 mod golden;
 mod input;
 mod kuma_documents;

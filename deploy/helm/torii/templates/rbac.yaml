@@ -37,6 +37,13 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]
+  # The backends of routes.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [list, watch]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]
@@ -71,18 +78,14 @@ rules:
   {{- end }}
   - apiGroups: [""]
     resources: [services]
-    verbs: [get, list, watch, create, patch]
-  # For Services without a selector.
-  - apiGroups: [discovery.k8s.io]
-    resources: [endpointslices]
-    verbs: [list, watch]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [apps]
     resources: [deployments]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete]
   # For storing dataplane tokens in the proxies' namespaces.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [create, patch]
+    verbs: [create, patch, delete]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -67,6 +67,7 @@ impl Session {
         let complete = self.is_fully_sent();
         if complete {
             self.changed_listeners.clear();
+            self.changed_scopes.clear();
         }
         if complete && let Some(desired) = &self.desired {
             let mut states = self.types.iter();
@@ -171,9 +172,13 @@ impl Session {
                     && self.were_sent(TypeUrl::ExtensionConfig, &listener.extensions, snapshot)
                     && self.were_sent(TypeUrl::Secret, &listener.secrets, snapshot)
             });
-        let mut scopes = snapshot.of_type(TypeUrl::ScopedRoute);
+        let changed = self.changed_scopes.iter();
+        let mut scopes = changed
+            .filter_map(|name| snapshot.get(TypeUrl::ScopedRoute, name))
+            .chain(snapshot.of_type(TypeUrl::ScopedRoute));
         direct_sent
             && (!scoped
+                || is_all_sent(TypeUrl::ScopedRoute) && is_all_sent(TypeUrl::Route)
                 || scopes.all(|scope| {
                     self.was_sent(TypeUrl::ScopedRoute, scope)
                         && self.were_sent(TypeUrl::Route, &scope.routes, snapshot)

@@ -185,6 +185,7 @@ pub(super) fn config(revision: u64, resources: &[TypedResource]) -> Arc<DesiredC
     }
     Arc::new(DesiredConfig {
         revision: Revision(revision),
+        local_revision: Revision::ZERO,
         snapshot: Arc::new(snapshot),
     })
 }

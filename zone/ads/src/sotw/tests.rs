@@ -53,6 +53,7 @@ impl Server {
         let snapshot = Arc::new(snapshot.clone());
         let sent = self.event(SessionEvent::Desired(Arc::new(DesiredConfig {
             revision: Revision(revision),
+            local_revision: Revision::ZERO,
             snapshot,
         })));
         sent.iter().map(summary).collect()

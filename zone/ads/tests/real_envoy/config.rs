@@ -409,6 +409,7 @@ pub(crate) fn desired_config(revision: u64, resources: &[TypedResource]) -> Arc<
     }
     Arc::new(DesiredConfig {
         revision: Revision(revision),
+        local_revision: Revision::ZERO,
         snapshot: Arc::new(snapshot),
     })
 }

@@ -5,8 +5,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Request;
-use http_body_util::Either;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message as _;
 use tokio::sync::mpsc;
@@ -14,42 +12,16 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
-use torii_client::root_cause;
 use torii_proto::envoy::config::core::v3::Node;
-use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_proto::envoy::google::protobuf::{Struct, Value};
 use torii_proto::torii::status::v1::admin_response::Content;
 use torii_proto::torii::status::v1::proxy_admin_client::ProxyAdminClient;
 use torii_proto::torii::status::v1::{AdminPage, AdminRequest, AdminResponse};
 
-use super::StreamForwarder;
-use crate::{EnvoyAdmin, ProxyRequest};
+use super::{StreamForwarder, ZoneChannel};
+use crate::EnvoyAdmin;
 
 /// Delay before a stream that ended is opened again.
 const RECONNECT_DELAY: Duration = Duration::from_secs(3);
-
-/// Returns the node with which the proxy's Envoy identifies itself (control-plane-api §11.6),
-/// reduced to what names the proxy and its process.
-pub(super) fn node(proxy: &ProxyRequest) -> Node {
-    let field = |name: &str, kind| (name.to_owned(), Value { kind: Some(kind) });
-    let dynamic = proxy.dynamic_metadata.iter();
-    let dynamic = dynamic.map(|(name, value)| field(name, Kind::StringValue(value.clone())));
-    let fields = dynamic.collect();
-    let fields = [
-        field("dynamicMetadata", Kind::StructValue(Struct { fields })),
-        field(
-            "dataplane.proxyType",
-            Kind::StringValue(proxy.proxy_type.to_owned()),
-        ),
-    ];
-    Node {
-        id: format!("{}.{}", proxy.mesh, proxy.name),
-        metadata: Some(Struct {
-            fields: fields.into(),
-        }),
-        ..Node::default()
-    }
-}
 
 /// Keeps a stream to the zone open until the proxy shuts down.
 pub(super) async fn run(forwarder: Arc<StreamForwarder>, node: Node, admin: EnvoyAdmin) {
@@ -70,14 +42,6 @@ async fn serve_stream(
     node: &Node,
     admin: &EnvoyAdmin,
 ) -> Result<(), Status> {
-    let zone = tower::service_fn(move |request: Request<tonic::body::Body>| {
-        let request = forwarder.readdress(request.map(Either::Right));
-        let response = request.map(|(client, request)| client.request(request));
-        async move {
-            let response = response.map_err(Status::unavailable)?.await;
-            response.map_err(|error| Status::unavailable(root_cause(&error)))
-        }
-    });
     let (responses, queue) = mpsc::channel(1);
     let respond = |content| {
         responses.send(AdminResponse {
@@ -88,7 +52,7 @@ async fn serve_stream(
     respond(Content::Node(node.encode_to_vec()))
         .await
         .map_err(closed)?;
-    let mut client = ProxyAdminClient::new(zone);
+    let mut client = ProxyAdminClient::new(ZoneChannel(forwarder));
     let requests = client.stream_admin_requests(ReceiverStream::new(queue));
     let mut requests = requests.await?.into_inner();
     while let Some(request) = requests.message().await? {

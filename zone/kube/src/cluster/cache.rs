@@ -12,14 +12,14 @@ use super::{Guarded, GuardedEvent, NamespacedName, namespaced_name};
 
 /// A created, modified or deleted object.
 #[derive(Debug)]
-pub(crate) struct ObjectChange<K> {
+pub(crate) struct CachedObjectChange<K> {
     /// The object before the change, or `None` if it is new.
     pub(crate) before: Option<Arc<K>>,
     /// The object after the change, or `None` if it was deleted.
     pub(crate) after: Option<Arc<K>>,
 }
 
-impl<K> ObjectChange<K> {
+impl<K> CachedObjectChange<K> {
     /// Returns the old and the new version, as far as they exist.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &K> {
         self.before.iter().chain(&self.after).map(Arc::as_ref)
@@ -80,7 +80,7 @@ impl<K: Resource<DynamicType = ()> + Clone> ObjectCache<K> {
 
     /// Applies an event and returns the changes to the store. An object that cannot be decoded
     /// keeps its last version.
-    pub(crate) fn apply(&mut self, event: GuardedEvent<K>) -> Vec<ObjectChange<K>> {
+    pub(crate) fn apply(&mut self, event: GuardedEvent<K>) -> Vec<CachedObjectChange<K>> {
         let (before, event) = match event {
             Event::Init => (None, Event::Init),
             Event::InitDone => return self.finish_list(),
@@ -105,13 +105,13 @@ impl<K: Resource<DynamicType = ()> + Clone> ObjectCache<K> {
                     Some(after) => self.sorted.insert(id, Arc::clone(after)),
                     None => self.sorted.remove(&id),
                 };
-                vec![ObjectChange { before, after }]
+                vec![CachedObjectChange { before, after }]
             }
             _ => Vec::new(),
         }
     }
 
-    fn finish_list(&mut self) -> Vec<ObjectChange<K>> {
+    fn finish_list(&mut self) -> Vec<CachedObjectChange<K>> {
         let mut old = std::mem::take(&mut self.sorted);
         self.writer.apply_watcher_event(&Event::InitDone);
         self.has_synced = true;
@@ -126,10 +126,10 @@ impl<K: Resource<DynamicType = ()> + Clone> ObjectCache<K> {
                 .map(|before| &before.meta().resource_version);
             if version.is_none() || version != old_version.and_then(Option::as_ref) {
                 let after = Some(object);
-                changes.push(ObjectChange { before, after });
+                changes.push(CachedObjectChange { before, after });
             }
         }
-        changes.extend(old.into_values().map(|deleted| ObjectChange {
+        changes.extend(old.into_values().map(|deleted| CachedObjectChange {
             before: Some(deleted),
             after: None,
         }));
@@ -159,7 +159,7 @@ mod tests {
         serde_json::from_str(&format!(r#"{{ "metadata": {meta}, "data": {data} }}"#)).unwrap()
     }
 
-    fn describe(changes: Vec<ObjectChange<ConfigMap>>) -> Vec<String> {
+    fn describe(changes: Vec<CachedObjectChange<ConfigMap>>) -> Vec<String> {
         let version = |object: Option<Arc<ConfigMap>>| {
             let text =
                 |object: Arc<ConfigMap>| object.name_any() + &object.resource_version().unwrap();

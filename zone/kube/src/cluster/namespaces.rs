@@ -10,7 +10,7 @@ use kube::{Resource as _, ResourceExt as _};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
-use super::{GuardedEvent, ObjectCache, ObjectChange, trim_metadata};
+use super::{CachedObjectChange, GuardedEvent, ObjectCache, trim_metadata};
 
 /// Number of changes that a subscriber may fall behind before it gets all namespaces instead.
 const MAX_LAG: usize = 1024;
@@ -42,7 +42,7 @@ impl NamespaceCache {
             let changes = cache
                 .apply(event.modify(|it| trim_metadata(it.meta_mut())))
                 .into_iter();
-            for namespace in changes.filter_map(ObjectChange::into_latest) {
+            for namespace in changes.filter_map(CachedObjectChange::into_latest) {
                 // There are no subscribers while another replica is the leader.
                 let _ = changed.send(namespace.name_any());
             }

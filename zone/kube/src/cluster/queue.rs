@@ -105,7 +105,8 @@ impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> 
         }
     }
 
-    fn schedule(&self, message: K, delay: Duration) {
+    /// Schedules a write after `delay`, unless one of the same object is due sooner.
+    pub(crate) fn schedule(&self, message: K, delay: Duration) {
         let run_at = Instant::now() + delay;
         // Cannot fail, because `self` holds the receiver.
         let _ = (self.write_tx).unbounded_send(ScheduleRequest { message, run_at });

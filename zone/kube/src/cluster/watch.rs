@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use kube::runtime::utils;
-use kube::runtime::watcher::{self, Event, watch_object};
+use kube::runtime::watcher::{self, Event};
 use kube::runtime::{WatchStreamExt as _, watcher as kube_watcher};
 use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
@@ -162,8 +162,25 @@ pub(crate) fn watch_named<K>(api: Api<K>, name: &str) -> BoxStream<'static, Opti
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    retry(resource_name(&api), watch_object(api, name))
-        .filter_map(|result| ready(result.ok()))
+    // `kube`'s `watch_object` has a longer timeout than the client, so an idle watch would fail.
+    let config = watch_config().fields(&format!("metadata.name={name}"));
+    let mut listed = None;
+    let to_object = move |result: Result<Event<K>, ApiError>| match result.ok()? {
+        Event::Init => {
+            listed = None;
+            None
+        }
+        Event::InitApply(object) => {
+            listed = Some(object);
+            None
+        }
+        Event::InitDone => Some(listed.take()),
+        Event::Apply(object) => Some(Some(object)),
+        Event::Delete(_) => Some(None),
+    };
+    retry(resource_name(&api), kube_watcher(api, config))
+        .map(to_object)
+        .filter_map(ready)
         .boxed()
 }
 

@@ -33,10 +33,9 @@ fn crd_names_are_unique() {
     for definition in definitions() {
         let names = &definition["spec"]["names"];
         let short = names["shortNames"].as_array().into_iter().flatten();
-        for name in [&names["plural"], &names["singular"]]
-            .into_iter()
-            .chain(short)
-        {
+        // A kind can be its own plural.
+        let singular = Some(&names["singular"]).filter(|name| **name != names["plural"]);
+        for name in short.chain([&names["plural"]]).chain(singular) {
             assert!(
                 seen.insert(name.to_string()),
                 "duplicate name {name} in {}",

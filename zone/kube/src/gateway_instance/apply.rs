@@ -1,4 +1,4 @@
-//! Applies an instance's Service and Deployment when they differ from what was last applied.
+//! Applies a workload's Service and Deployment when they differ from what was last applied.
 
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -12,8 +12,11 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::desired::InstanceError;
-use super::spec::GatewayInstance;
+use super::workload::{GatewayWorkload, is_controlled_by};
 use crate::cluster::{self, ApiError, FIELD_MANAGER, patch_params};
+
+/// Annotation with the digest of the manifest that was last applied.
+const DIGEST_ANNOTATION: &str = "torii.io/manifest-digest";
 
 /// Record of an applied object.
 #[derive(Clone, Debug)]
@@ -27,7 +30,7 @@ pub(super) struct AppliedManifest {
 
 /// Why an instance did not reach its desired state.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ReconcileError {
+pub(crate) enum ReconcileError {
     /// The user has to act, so the cause is reported in the status.
     #[error("{0:?}")]
     Reported(InstanceError),
@@ -47,11 +50,21 @@ impl ReconcileError {
     }
 }
 
+/// Adds the digest of `object` to its annotations, so that it is not applied again after a restart.
+pub(crate) fn record_digest(object: &mut (impl Resource + Serialize)) {
+    let digest = format!("{:016x}", digest(object));
+    (object.annotations_mut()).insert(DIGEST_ANNOTATION.to_owned(), digest);
+}
+
+fn recorded_digest(meta: &ObjectMeta) -> Option<&String> {
+    meta.annotations.as_ref()?.get(DIGEST_ANNOTATION)
+}
+
 /// Applies `object` unless `last` shows that neither it nor the stored object has changed.
-/// `cached` is the metadata of the stored object, if the cache has it and `instance` owns it.
+/// `cached` is the metadata of the stored object, if the cache has it and `workload` owns it.
 pub(super) async fn apply_if_changed<K>(
     client: &Client,
-    instance: &GatewayInstance,
+    workload: &GatewayWorkload,
     object: &K,
     cached: Option<&ObjectMeta>,
     last: &mut Option<AppliedManifest>,
@@ -61,23 +74,32 @@ where
     K: Clone + Debug + Serialize + DeserializeOwned,
 {
     let failed = |error| ReconcileError::from_write(K::KIND, error);
-    let api = Api::<K>::namespaced(client.clone(), instance.namespace());
+    let api = Api::<K>::namespaced(client.clone(), &workload.namespace);
     let stored = match cached {
         Some(cached) => Some(cached.clone()),
         // The cache may be behind, or the object has another owner.
         None => {
-            let stored = api.get_metadata_opt(instance.name()).await;
+            let stored = api.get_metadata_opt(&workload.name).await;
             let stored = stored.map_err(|error| failed(error.into()))?;
             stored.map(|stored| stored.metadata)
         }
     };
     let digest = digest(object);
     if let Some(stored) = &stored {
-        if !instance.owns(stored.owner_references.as_deref().unwrap_or_default()) {
+        let owners = stored.owner_references.as_deref().unwrap_or_default();
+        if !is_controlled_by(owners, &workload.owner) {
             // Server-side apply would silently take the object over.
             return Err(ReconcileError::Reported(InstanceError::NameConflict(
                 K::KIND,
             )));
+        }
+        let recorded = recorded_digest(stored);
+        if last.is_none() && recorded.is_some() && recorded == recorded_digest(object.meta()) {
+            *last = Some(AppliedManifest {
+                digest,
+                uid: stored.uid.clone(),
+                version: version(stored),
+            });
         }
         if last.as_ref().is_some_and(|last| {
             last.digest == digest && last.uid == stored.uid && version(stored) <= last.version

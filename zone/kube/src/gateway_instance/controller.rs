@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::runtime::controller::{self, Action, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher;
@@ -28,9 +29,10 @@ use super::gateway::GatewayPorts;
 use super::observed::{ObservedDeployment, ObservedGatewayService};
 use super::reconcile::{ReconcileInput, ReconcileState, reconcile};
 use super::spec::GatewayInstance;
+use super::workload::is_controlled_by;
 use crate::cluster::{
-    FIELD_MANAGER, MANAGED_BY_LABEL, NamespaceCache, NamespacedName, ObjectCache, ObjectChange,
-    namespaced_name, trim_metadata, watch, watch_config,
+    CachedObjectChange, FIELD_MANAGER, MANAGED_BY_LABEL, NamespaceCache, NamespacedName,
+    ObjectCache, namespaced_name, trim_metadata, watch, watch_config,
 };
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
 use crate::events::EventRecorder;
@@ -39,15 +41,12 @@ use crate::telemetry::{self, QueueTicket};
 /// Name of this controller in logs and metrics.
 pub(crate) const CONTROLLER: &str = "instances";
 /// Maximum number of instances reconciled concurrently.
-const MAX_CONCURRENT_RECONCILES: u16 = 16;
-/// Initial and maximum backoff after a failed reconcile.
-const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
-const MAX_BACKOFF: Duration = Duration::from_secs(60);
+pub(crate) const MAX_CONCURRENT_RECONCILES: u16 = 16;
 
 /// How often ready pods are compared with connected proxies. The zone has no watch for its status.
 const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Clients and settings of the MeshGatewayInstance controller.
+/// Clients and settings of the controllers that deploy gateways.
 #[derive(Clone)]
 pub(crate) struct InstanceContext {
     /// Kubernetes API client.
@@ -101,7 +100,12 @@ struct InstanceRecord {
 /// A failed reconcile, which has been logged.
 #[derive(Debug, thiserror::Error)]
 #[error("retrying in {0:?}")]
-struct RetryAfter(Duration);
+pub(crate) struct RetryAfter(pub(crate) Duration);
+
+/// Returns the delays between the retries of a failed reconcile.
+pub(crate) fn failure_backoff() -> Backoff {
+    Backoff::new(Duration::from_secs(1), Duration::from_secs(60))
+}
 
 /// Starts the watches and returns the controller, which never ends.
 pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send {
@@ -176,7 +180,9 @@ pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send
 
 /// Reflects the objects of one kind that `torii-kube` manages. The stream yields the old and the
 /// new version of each change, because their owners can differ.
-fn watch_owned<K>(context: &InstanceContext) -> (Store<K>, impl Stream<Item = K> + Send + use<K>)
+pub(crate) fn watch_owned<K>(
+    context: &InstanceContext,
+) -> (Store<K>, impl Stream<Item = K> + Send + use<K>)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
@@ -186,7 +192,10 @@ where
     let store = cache.store().clone();
     let changes = events.flat_map(move |event| {
         let changes = cache.apply(event);
-        let versions = changes.iter().flat_map(ObjectChange::versions).cloned();
+        let versions = changes
+            .iter()
+            .flat_map(CachedObjectChange::versions)
+            .cloned();
         stream::iter(versions.collect::<Vec<K>>())
     });
     (store, changes)
@@ -220,7 +229,7 @@ impl Reconciler {
     /// Updates the index of duplicates and returns the instances to reconcile.
     fn on_instance_changes(
         &self,
-        changes: Vec<ObjectChange<GatewayInstance>>,
+        changes: Vec<CachedObjectChange<GatewayInstance>>,
     ) -> Vec<GatewayInstance> {
         let mut affected = Vec::new();
         for change in changes {
@@ -253,11 +262,12 @@ impl Reconciler {
         // A zone that does not respond has no proxies either.
         let status = self.context.zone.status().await.unwrap_or_default();
         let instances = self.instances.state().into_iter().filter_map(|instance| {
-            let ready = owned_by(&self.deployments, &instance)?
+            let id = namespaced_name(&*instance);
+            let ready = owned_by(&self.deployments, &id, &instance.owner_reference())?
                 .status
                 .ready_replicas?;
             Some(ReadyInstance {
-                id: namespaced_name(&*instance),
+                id,
                 service: instance.tags("").remove(SERVICE)?,
                 ready: ready.try_into().ok()?,
             })
@@ -316,10 +326,10 @@ impl Reconciler {
             .await
             .ok()?
             .clone();
-        let id = namespaced_name(&*instance);
+        let (id, owner) = (namespaced_name(&*instance), instance.owner_reference());
         let observed = ObservedInstance {
-            service: owned_by(&self.services, &instance),
-            deployment: owned_by(&self.deployments, &instance),
+            service: owned_by(&self.services, &id, &owner),
+            deployment: owned_by(&self.deployments, &id, &owner),
             duplicate: lock(&self.duplicates).next_duplicate(&id).cloned(),
             pod_failure: None,
             connected: lock(&self.connections).connected(&id),
@@ -349,7 +359,7 @@ impl Reconciler {
         telemetry::record_reconcile(CONTROLLER, result.is_ok(), started.elapsed());
         let previous = record.failure.take();
         let result = result.map(Action::requeue).map_err(|error| {
-            let first = || (String::new(), Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF));
+            let first = || (String::new(), failure_backoff());
             let (last_error, mut backoff) = previous.unwrap_or_else(first);
             if error != last_error {
                 let (namespace, name) = &id;
@@ -371,27 +381,35 @@ impl Reconciler {
 }
 
 /// Turns a panic into an error, so that a bug affects only one instance.
-async fn catch_panic<T>(task: impl Future<Output = Result<T, impl ToString>>) -> Result<T, String> {
+pub(crate) async fn catch_panic<T>(
+    task: impl Future<Output = Result<T, impl ToString>>,
+) -> Result<T, String> {
     match AssertUnwindSafe(task).catch_unwind().await {
         Ok(result) => result.map_err(|error| error.to_string()),
         Err(_) => Err("the reconcile panicked".to_owned()),
     }
 }
 
-/// Returns the object with the instance's name if the instance owns it.
-fn owned_by<K>(store: &Store<K>, instance: &GatewayInstance) -> Option<K>
+/// Returns the object with this name if `owner` controls it.
+pub(crate) fn owned_by<K>(
+    store: &Store<K>,
+    id: &NamespacedName,
+    owner: &OwnerReference,
+) -> Option<K>
 where
     K: Resource<DynamicType = ()> + Clone,
 {
-    let object = store.get(&object_ref(&namespaced_name(instance)))?;
-    (instance.owns(object.owner_references())).then(|| K::clone(&object))
+    let object = store.get(&object_ref(id))?;
+    is_controlled_by(object.owner_references(), owner).then(|| K::clone(&object))
 }
 
-fn object_ref<K: Resource<DynamicType = ()>>((namespace, name): &NamespacedName) -> ObjectRef<K> {
+pub(crate) fn object_ref<K: Resource<DynamicType = ()>>(
+    (namespace, name): &NamespacedName,
+) -> ObjectRef<K> {
     ObjectRef::new(name).within(namespace)
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // The maps are consistent after every statement, so poisoning can be ignored.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! Builds the Deployment of a MeshGatewayInstance (kubernetes §1.7, §1.8).
+//! Builds the Deployment of a workload (kubernetes §1.7, §1.8).
 
 use std::collections::BTreeMap;
 
@@ -14,12 +14,12 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use serde_json::json;
 use torii_resource::meta::label;
-use torii_resource::tags::Tags;
 
 use super::desired::GatewaySettings;
 use super::observed::ObservedDeployment;
-use super::spec::GatewayInstance;
+use super::template::TemplateMeta;
 use super::token::{self, TokenAnnotation};
+use super::workload::GatewayWorkload;
 use crate::cluster::FIELD_MANAGER;
 use crate::proxy::{
     IDENTITY_DIR, ProxyAnnotations, ProxyContainer, STOP_TIMEOUT_SECS, field_env_var, mount,
@@ -34,11 +34,10 @@ const REPLICAS_ANNOTATION: &str = "torii.io/replicas";
 /// Service's endpoints first.
 const PRE_STOP_DELAY_SECS: i64 = 5;
 
-/// Inputs for building an instance's Deployment.
+/// Inputs for building a workload's Deployment.
 pub(super) struct DeploymentInput<'a> {
-    pub(super) instance: &'a GatewayInstance,
+    pub(super) workload: &'a GatewayWorkload,
     pub(super) mesh: &'a str,
-    pub(super) tags: &'a Tags,
     pub(super) proxy_annotations: &'a ProxyAnnotations,
     pub(super) settings: &'a GatewaySettings,
     pub(super) token: &'a TokenAnnotation,
@@ -48,25 +47,22 @@ pub(super) struct DeploymentInput<'a> {
 
 impl DeploymentInput<'_> {
     pub(super) fn build(&self) -> Deployment {
-        let instance = self.instance;
+        let workload = self.workload;
         let mut annotations =
             BTreeMap::from([(token::TOKEN_ANNOTATION.to_owned(), self.token.to_string())]);
-        if let Some(replicas) = instance.spec.replicas {
+        if let Some(replicas) = workload.spec.replicas {
             annotations.insert(REPLICAS_ANNOTATION.to_owned(), replicas.to_string());
         }
+        let additional = TemplateMeta {
+            annotations,
+            ..TemplateMeta::default()
+        };
         Deployment {
-            metadata: ObjectMeta {
-                name: Some(instance.name().to_owned()),
-                namespace: Some(instance.namespace().to_owned()),
-                labels: Some(managed_by_labels()),
-                annotations: Some(annotations),
-                owner_references: Some(vec![instance.owner_reference()]),
-                ..ObjectMeta::default()
-            },
+            metadata: workload.object_meta(workload.name.clone(), additional),
             spec: DeploymentSpec {
-                replicas: desired_replicas(instance.spec.replicas, self.observed),
+                replicas: desired_replicas(workload.spec.replicas, self.observed),
                 selector: LabelSelector {
-                    match_labels: Some(selector(instance)),
+                    match_labels: Some(workload.selector.clone()),
                     ..LabelSelector::default()
                 },
                 // A new pod must be ready before an old one terminates.
@@ -87,7 +83,7 @@ impl DeploymentInput<'_> {
     /// Builds the pod template. The user's labels and annotations override the defaults. Keys owned
     /// by other field managers are preserved.
     fn pod_template(&self) -> PodTemplateSpec {
-        let template = &self.instance.spec.pod_template;
+        let template = &self.workload.spec.pod_template;
         let mut labels = BTreeMap::from([
             (
                 "kuma.io/sidecar-injection".to_owned(),
@@ -95,14 +91,19 @@ impl DeploymentInput<'_> {
             ),
             (label::MESH.to_owned(), self.mesh.to_owned()),
         ]);
+        labels.extend(self.workload.metadata.labels.clone());
         labels.extend(template.metadata.labels.clone());
         // Added last, because the Service and the Deployment select pods by these labels.
-        labels.extend(selector(self.instance));
+        labels.extend(self.workload.selector.clone());
         let mut annotations = BTreeMap::from([
             ("kuma.io/gateway".to_owned(), "builtin".to_owned()),
             ("kuma.io/mesh".to_owned(), self.mesh.to_owned()),
-            ("kuma.io/tags".to_owned(), json!(self.tags).to_string()),
+            (
+                "kuma.io/tags".to_owned(),
+                json!(self.workload.tags).to_string(),
+            ),
         ]);
+        annotations.extend(self.workload.metadata.annotations.clone());
         annotations.extend(template.metadata.annotations.clone());
         PodTemplateSpec {
             metadata: Some(ObjectMeta {
@@ -115,7 +116,7 @@ impl DeploymentInput<'_> {
     }
 
     fn pod_spec(&self) -> PodSpec {
-        let template = &self.instance.spec.pod_template.spec;
+        let template = &self.workload.spec.pod_template.spec;
         let mut pull_secrets = template.image_pull_secrets.clone();
         self.settings.proxy.add_pull_secrets(&mut pull_secrets);
         PodSpec {
@@ -161,7 +162,7 @@ impl DeploymentInput<'_> {
                 Volume {
                     name: "identity".to_owned(),
                     secret: Some(SecretVolumeSource {
-                        secret_name: Some(token::secret_name(self.instance)),
+                        secret_name: Some(token::secret_name(&self.workload.name)),
                         ..SecretVolumeSource::default()
                     }),
                     ..Volume::default()
@@ -172,7 +173,7 @@ impl DeploymentInput<'_> {
     }
 
     fn container(&self) -> Container {
-        let spec = &self.instance.spec;
+        let spec = &self.workload.spec;
         let template = &spec.pod_template.spec.container.security_context;
         let dataplane = json!({
             "type": "Dataplane",
@@ -181,7 +182,7 @@ impl DeploymentInput<'_> {
             "labels": { CLUSTER_LABEL: gateway_origin(&self.settings.cluster) },
             "networking": {
                 "address": "$(INSTANCE_IP)",
-                "gateway": { "type": "BUILTIN", "tags": self.tags },
+                "gateway": { "type": "BUILTIN", "tags": self.workload.tags },
             },
         });
         let common = ProxyContainer {
@@ -224,19 +225,6 @@ impl DeploymentInput<'_> {
 /// after their pods are deleted.
 pub(crate) fn gateway_origin(cluster: &str) -> String {
     format!("{cluster}.gateways")
-}
-
-/// Returns the pod selector of the Deployment and the Service.
-pub(super) fn selector(instance: &GatewayInstance) -> BTreeMap<String, String> {
-    BTreeMap::from([("app".to_owned(), instance.name().to_owned())])
-}
-
-/// Returns the label that identifies objects managed by this controller.
-pub(super) fn managed_by_labels() -> BTreeMap<String, String> {
-    BTreeMap::from([(
-        "app.kubernetes.io/managed-by".to_owned(),
-        FIELD_MANAGER.to_owned(),
-    )])
 }
 
 /// Returns the replica count to apply, or `None` to leave it to an autoscaler or a user.

@@ -2,13 +2,12 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Namespace, Service};
+use k8s_openapi::api::core::v1::{Namespace, Service, ServicePort};
 
-use super::deployment::DeploymentInput;
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::{ObservedDeployment, ObservedGatewayService};
-use super::service::build_service;
-use super::spec::{GatewayInstance, InstanceStatus};
+use super::service::service_port;
+use super::spec::{GatewayInstance, InstanceStatus, ServiceType};
 use super::status::build_status;
 use super::token::TokenAnnotation;
 use crate::control_plane::ProxyKeys;
@@ -84,7 +83,6 @@ pub(crate) fn desired_state(
     let mesh = instance.mesh(namespace);
     // The zone adds its zone tag to the tags that a proxy registers with.
     let gateway = select_gateway(gateways, mesh, &instance.tags(&settings.zone));
-    let tags = instance.tags("");
     let annotations = instance.proxy_annotations();
     let invalid = annotations
         .as_ref()
@@ -112,22 +110,16 @@ pub(crate) fn desired_state(
     ) else {
         return desired;
     };
-    let pairs = tags.iter().map(|(tag, value)| format!("{tag}={value}"));
-    // Spaces separate the fields of the annotation.
-    let pairs = pairs.collect::<Vec<_>>().join(",").replace(' ', "%20");
-    let claims = (mesh, pairs.as_str(), settings.ca_digest.as_str());
-    let (token, is_new) = TokenAnnotation::desired(claims, observed, now);
-    let input = DeploymentInput {
-        instance,
-        mesh,
-        tags: &tags,
-        proxy_annotations: annotations,
-        settings,
-        token: &token,
-        observed: observed.deployment.as_ref(),
+    let port = |port: &i32| ServicePort {
+        // Use the listener port as the node port, so that clients do not have to look it up.
+        node_port: Some(*port).filter(|_| instance.spec.service_type == ServiceType::NodePort),
+        ..service_port(port.to_string(), "TCP", *port)
     };
-    desired.deployment = Some(input.build());
-    desired.service = Some(build_service(instance, gateway));
-    desired.token = is_new.then_some(token);
+    let ports = gateway.ports.iter().map(port).collect();
+    let objects =
+        (instance.workload()).objects((mesh, ports), annotations, settings, observed, now);
+    desired.deployment = Some(objects.deployment);
+    desired.service = Some(objects.service);
+    desired.token = objects.token;
     desired
 }

@@ -7,6 +7,8 @@ use kube::core::ObjectMeta;
 use kube::{Resource, ResourceExt as _};
 use serde::{Deserialize, Deserializer};
 
+use super::spec::ServiceType;
+
 /// Observed Service of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
 #[resource(inherit = Service)]
@@ -18,10 +20,12 @@ pub(crate) struct ObservedGatewayService {
     pub(crate) status: ServiceStatus,
 }
 
-/// Cluster IPs of a Service.
+/// Type and cluster IPs of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ObservedClusterIps {
+    #[serde(deserialize_with = "service_type")]
+    pub(crate) r#type: ServiceType,
     #[serde(rename = "clusterIP")]
     pub(crate) cluster_ip: String,
     #[serde(rename = "clusterIPs")]
@@ -52,6 +56,13 @@ impl ObservedDeployment {
         let entries = self.managed_fields().iter();
         entries.filter_map(|entry| entry.manager.as_deref())
     }
+}
+
+/// Reads `ExternalName`, which only another writer can have set, as the default. The Service must
+/// still be decoded, so that it is restored.
+fn service_type<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ServiceType, D::Error> {
+    let value = serde_json::Value::deserialize(deserializer)?;
+    Ok(ServiceType::deserialize(value).unwrap_or_default())
 }
 
 /// Deserializes metadata without labels and with only the `torii.io/` annotations. Of

@@ -1,4 +1,4 @@
-//! Finds out why an instance's pods are not ready. The Deployment's status only reports that too
+//! Finds out why a workload's pods are not ready. The Deployment's status only reports that too
 //! few are available.
 
 use jiff::Timestamp;
@@ -8,10 +8,9 @@ use kube::core::{ObjectMeta, Selector};
 use kube::{Api, Client, Resource};
 use serde::Deserialize;
 
-use super::deployment::selector;
 use super::observed::ObservedDeployment;
-use super::spec::GatewayInstance;
 use super::status::condition;
+use super::workload::GatewayWorkload;
 
 /// Seconds that a Deployment can be unavailable before its pods are inspected.
 const STARTUP_GRACE_SECS: i64 = 10;
@@ -75,10 +74,10 @@ pub(super) fn is_stuck(deployment: &ObservedDeployment, now: Timestamp) -> bool 
     is_unavailable(deployment) && waited
 }
 
-/// Lists the instance's pods and returns the first failure that they report, if any.
-pub(super) async fn diagnose(client: &Client, instance: &GatewayInstance) -> Option<String> {
-    let pods = Api::<PodWithStatus>::namespaced(client.clone(), instance.namespace());
-    let params = ListParams::default().labels_from(&Selector::from_iter(selector(instance)));
+/// Lists the workload's pods and returns the first failure that they report, if any.
+pub(super) async fn diagnose(client: &Client, workload: &GatewayWorkload) -> Option<String> {
+    let pods = Api::<PodWithStatus>::namespaced(client.clone(), &workload.namespace);
+    let params = ListParams::default().labels_from(&Selector::from_iter(workload.selector.clone()));
     first_failure(&pods.list(&params).await.ok()?.items)
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::api::{Patch, PostParams};
+use kube::api::Patch;
 use kube::{Api, Resource as _, ResourceExt as _};
 use serde_json::json;
 use torii_runtime::clock;
@@ -16,22 +16,23 @@ use super::desired::{DesiredInstance, InstanceError, ObservedInstance, desired_s
 use super::gateway::GatewayPorts;
 use super::pod_failures;
 use super::spec::GatewayInstance;
-use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, build_secret};
+use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, build_secret, secret_name};
+use super::workload::{GatewayWorkload, WorkloadObjects};
 use crate::cluster::{self, ApiError, patch_params};
 
 /// Interval for reconciling an unchanged instance, which renews a token past half of its lifetime.
-const RESYNC_INTERVAL: Duration = Duration::from_secs(3600);
+pub(crate) const RESYNC_INTERVAL: Duration = Duration::from_secs(3600);
 /// Requeue interval while an instance's pods are unavailable. Pods are not watched, so the cause
 /// has to be polled.
 const POD_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// State carried from one reconcile of an instance to the next.
 #[derive(Debug, Default)]
-pub(super) struct ReconcileState {
+pub(crate) struct ReconcileState {
     service: Option<AppliedManifest>,
     deployment: Option<AppliedManifest>,
     /// Error that the status reports.
-    error: Option<InstanceError>,
+    pub(crate) error: Option<InstanceError>,
 }
 
 /// An instance and all inputs of its desired state.
@@ -54,42 +55,49 @@ pub(super) async fn reconcile(
         return Ok(RESYNC_INTERVAL);
     }
     let now = clock::now();
-    let applied = apply_desired(context, &mut input, state, now).await;
-    match &applied {
-        Ok(()) => state.error = None,
-        Err(ReconcileError::Reported(error)) => state.error = Some(error.clone()),
-        Err(ReconcileError::Transient(_)) => {}
-    }
-    let mut interval = RESYNC_INTERVAL;
-    if let Some(deployment) = &input.observed.deployment
-        && pod_failures::is_unavailable(deployment)
-    {
-        interval = POD_POLL_INTERVAL;
-        if pod_failures::is_stuck(deployment, now) {
-            input.observed.pod_failure =
-                pod_failures::diagnose(&context.client, &input.instance).await;
-        }
-    }
+    let (instance, settings) = (&*input.instance, &context.settings);
+    let (workload, namespace) = (instance.workload(), input.namespace.as_deref());
+    let objects = |observed: &ObservedInstance| {
+        let gateways = &input.gateways;
+        let desired = desired_state(
+            (instance, namespace),
+            gateways,
+            settings,
+            observed,
+            None,
+            now,
+        );
+        Some(WorkloadObjects {
+            service: desired.service?,
+            deployment: desired.deployment?,
+            token: desired.token,
+        })
+    };
+    let applied = apply_workload(context, &workload, objects, &mut input.observed, state).await;
+    let interval = inspect_pods(context, &workload, &mut input.observed, now).await;
     let written = write_status(context, &input, state, now).await;
     applied?;
     written.map_err(ReconcileError::Transient)?;
     Ok(interval)
 }
 
-fn desired_for(
+/// Sets `observed.pod_failure` if the pods have been unavailable for a while, and returns the time
+/// until the workload is due again.
+pub(crate) async fn inspect_pods(
     context: &InstanceContext,
-    input: &ReconcileInput,
-    state: &ReconcileState,
+    workload: &GatewayWorkload,
+    observed: &mut ObservedInstance,
     now: Timestamp,
-) -> DesiredInstance {
-    desired_state(
-        (&input.instance, input.namespace.as_deref()),
-        &input.gateways,
-        &context.settings,
-        &input.observed,
-        state.error.as_ref(),
-        now,
-    )
+) -> Duration {
+    match &observed.deployment {
+        Some(deployment) if pod_failures::is_unavailable(deployment) => {
+            if pod_failures::is_stuck(deployment, now) {
+                observed.pod_failure = pod_failures::diagnose(&context.client, workload).await;
+            }
+            POD_POLL_INTERVAL
+        }
+        _ => RESYNC_INTERVAL,
+    }
 }
 
 async fn write_status(
@@ -98,14 +106,19 @@ async fn write_status(
     state: &ReconcileState,
     now: Timestamp,
 ) -> Result<(), ApiError> {
-    let (instance, status) = (
-        &input.instance,
-        desired_for(context, input, state, now).status,
+    let instance = &*input.instance;
+    let DesiredInstance { status, .. } = desired_state(
+        (instance, input.namespace.as_deref()),
+        &input.gateways,
+        &context.settings,
+        &input.observed,
+        state.error.as_ref(),
+        now,
     );
     if Some(&status) == instance.status.as_ref() {
         return Ok(());
     }
-    let api = Api::<GatewayInstance>::namespaced(context.client.clone(), input.namespace_name());
+    let api = Api::<GatewayInstance>::namespaced(context.client.clone(), instance.namespace());
     let patch = Patch::Merge(json!({ "status": status }));
     let written = api
         .patch_status(instance.name(), &patch_params(), &patch)
@@ -122,62 +135,84 @@ async fn write_status(
     }
 }
 
-impl ReconcileInput {
-    fn namespace_name(&self) -> &str {
-        GatewayInstance::namespace(&self.instance)
-    }
-}
-
 /// Returns `true` if pods are unavailable and the token Secret has been deleted.
-async fn is_secret_missing(context: &InstanceContext, input: &ReconcileInput) -> bool {
-    let deployment = input.observed.deployment.as_ref();
+async fn is_secret_missing(
+    context: &InstanceContext,
+    workload: &GatewayWorkload,
+    observed: &ObservedInstance,
+) -> bool {
+    let deployment = observed.deployment.as_ref();
     let unavailable = deployment.and_then(|deployment| deployment.status.unavailable_replicas);
     if unavailable.unwrap_or_default() == 0 {
         return false;
     }
-    // A dry-run create avoids the need for permission to read Secrets in all namespaces.
-    let params = PostParams {
-        dry_run: true,
-        ..PostParams::default()
-    };
-    let secrets = Api::<Secret>::namespaced(context.client.clone(), input.namespace_name());
-    let secret = build_secret(&input.instance, "", "");
-    secrets.create(&params, &secret).await.is_ok()
+    let secrets = Api::<Secret>::namespaced(context.client.clone(), &workload.namespace);
+    let secret = secrets.get_metadata_opt(&secret_name(&workload.name)).await;
+    matches!(secret, Ok(None))
 }
 
-/// Applies the objects that differ from the desired state.
-async fn apply_desired(
+/// Applies those of the desired `objects` that have changed, and records in `state` the error that
+/// the status must report. If `objects` returns `None`, the existing ones are kept.
+pub(crate) async fn apply_workload(
     context: &InstanceContext,
-    input: &mut ReconcileInput,
+    workload: &GatewayWorkload,
+    objects: impl FnOnce(&ObservedInstance) -> Option<WorkloadObjects>,
+    observed: &mut ObservedInstance,
     state: &mut ReconcileState,
-    now: Timestamp,
 ) -> Result<(), ReconcileError> {
-    let secret_missing = is_secret_missing(context, input).await;
-    if secret_missing && let Some(observed) = &mut input.observed.deployment {
+    let secret_missing = is_secret_missing(context, workload, observed).await;
+    if secret_missing && let Some(observed) = &mut observed.deployment {
         // The annotation describes a token that no longer exists. Remove it so that a new token is
         // issued.
         observed.annotations_mut().remove(TOKEN_ANNOTATION);
     }
-    let (client, instance) = (&context.client, &*input.instance);
-    let desired = desired_for(context, input, state, now);
-    if let Some(service) = &desired.service {
-        let cached = input.observed.service.as_ref().map(|it| &it.metadata);
-        apply_if_changed(client, instance, service, cached, &mut state.service).await?;
+    let applied = match objects(observed) {
+        Some(objects) => apply_objects(context, workload, &objects, observed, state).await,
+        None => Ok(()),
+    };
+    match &applied {
+        Ok(()) => state.error = None,
+        Err(ReconcileError::Reported(error)) => state.error = Some(error.clone()),
+        Err(ReconcileError::Transient(_)) => {}
     }
-    if let Some(claims) = &desired.token {
+    applied
+}
+
+async fn apply_objects(
+    context: &InstanceContext,
+    workload: &GatewayWorkload,
+    objects: &WorkloadObjects,
+    observed: &ObservedInstance,
+    state: &mut ReconcileState,
+) -> Result<(), ReconcileError> {
+    let client = &context.client;
+    let cached = observed.service.as_ref().map(|it| &it.metadata);
+    apply_if_changed(
+        client,
+        workload,
+        &objects.service,
+        cached,
+        &mut state.service,
+    )
+    .await?;
+    if let Some(claims) = &objects.token {
         // The zone replaces the zone tag with its own name.
-        let mut tags = instance.tags("");
+        let mut tags = workload.tags.clone();
         tags.remove(torii_resource::tags::ZONE);
         let token = (context.zone).gateway_token(&claims.mesh, &tags, TOKEN_TTL);
         let token = token.await.map_err(|error| {
             ReconcileError::Reported(InstanceError::TokenIssueFailed(error.to_string()))
         })?;
-        let stored = cluster::apply(client, &build_secret(instance, &token, &context.ca)).await;
+        let stored = cluster::apply(client, &build_secret(workload, &token, &context.ca)).await;
         stored.map_err(|error| ReconcileError::from_write("Secret", error))?;
     }
-    if let Some(deployment) = &desired.deployment {
-        let cached = input.observed.deployment.as_ref().map(|it| &it.metadata);
-        apply_if_changed(client, instance, deployment, cached, &mut state.deployment).await?;
-    }
-    Ok(())
+    let cached = observed.deployment.as_ref().map(|it| &it.metadata);
+    apply_if_changed(
+        client,
+        workload,
+        &objects.deployment,
+        cached,
+        &mut state.deployment,
+    )
+    .await
 }

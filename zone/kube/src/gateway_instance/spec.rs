@@ -11,10 +11,12 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
+use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 
-use super::template::{PodTemplate, ServiceTemplate};
+use super::template::{PodTemplate, ServiceTemplate, TemplateMeta};
+use super::workload::GatewayWorkload;
 use crate::crds::{GROUP, VERSION, schema};
 use crate::proxy::ProxyAnnotations;
 
@@ -77,7 +79,7 @@ pub(crate) struct InstanceSpec {
     pub(crate) pod_template: PodTemplate,
     /// Why the stored spec could not be parsed. The other fields then have their defaults.
     #[serde(skip)]
-    parse_error: Option<String>,
+    pub(crate) parse_error: Option<String>,
 }
 
 /// Accepts any spec, including a missing one. An object admitted by an older CRD can have any
@@ -187,6 +189,10 @@ impl GatewayInstance {
     pub(super) fn proxy_annotations(&self) -> Result<ProxyAnnotations, String> {
         match &self.spec.parse_error {
             Some(reason) => Err(reason.clone()),
+            // Otherwise an instance would get the token and the keys of a Gateway in any namespace.
+            None if self.spec.tags.contains_key(GATEWAY_TAG) => Err(format!(
+                "spec.tags: {GATEWAY_TAG} is reserved for the pods of a Gateway. Remove the tag"
+            )),
             None => {
                 (self.spec.service_template.spec).check_type(self.spec.service_type)?;
                 ProxyAnnotations::parse(|key| self.annotation(key))
@@ -240,14 +246,17 @@ impl GatewayInstance {
         }
     }
 
-    /// Returns `true` if `owners` names this instance as the controller.
-    pub(crate) fn owns(&self, owners: &[OwnerReference]) -> bool {
-        let expected = self.owner_reference();
-        owners.iter().any(|owner| {
-            owner.controller == Some(true)
-                && owner.uid == expected.uid
-                && owner.kind == expected.kind
-        })
+    /// Returns the proxies that run for this instance.
+    pub(crate) fn workload(&self) -> GatewayWorkload {
+        GatewayWorkload {
+            name: self.name().to_owned(),
+            namespace: self.namespace().to_owned(),
+            owner: self.owner_reference(),
+            selector: BTreeMap::from([("app".to_owned(), self.name().to_owned())]),
+            tags: self.tags(""),
+            metadata: TemplateMeta::default(),
+            spec: self.spec.clone(),
+        }
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) fn build_status(
     }
     if let Some(service) = &observed.service {
         status.load_balancer = Some(service.status.load_balancer.clone().unwrap_or_default());
-        status.address = service_address(instance.spec.service_type, service).or(status.address);
+        status.address = first_address(instance, service).or(status.address);
     }
     if let Some(deployment) = &observed.deployment {
         let ready = deployment.status.ready_replicas.unwrap_or_default();
@@ -84,24 +84,36 @@ fn shared_condition((namespace, name): &(String, String)) -> StatusCondition {
 }
 
 fn error_condition(error: &InstanceError) -> StatusCondition {
-    let (reason, message) = match error {
-        InstanceError::NameConflict(kind) => (
-            "NameConflict",
-            format!(
-                "a {kind} with this name already exists and is not owned by this instance. Delete it or rename the instance"
-            ),
-        ),
-        InstanceError::Invalid(reason) => ("Invalid", reason.clone()),
-        InstanceError::ApplyFailed(kind, cause) => (
-            "ApplyFailed",
-            format!("the API server rejected the {kind}: {cause}"),
-        ),
-        InstanceError::TokenIssueFailed(cause) => (
-            "TokenIssueFailed",
-            format!("failed to get a dataplane token from the zone: {cause}"),
-        ),
+    let reason = match error {
+        InstanceError::NameConflict(_) => "NameConflict",
+        InstanceError::Invalid(_) => "Invalid",
+        InstanceError::ApplyFailed(..) => "ApplyFailed",
+        InstanceError::TokenIssueFailed(_) => "TokenIssueFailed",
     };
-    StatusCondition::new(READY, ConditionStatus::False, reason, message)
+    StatusCondition::new(
+        READY,
+        ConditionStatus::False,
+        reason,
+        error.message("instance"),
+    )
+}
+
+impl InstanceError {
+    /// Returns the message for a condition. `owner` is the word for what the workload belongs to.
+    pub(crate) fn message(&self, owner: &str) -> String {
+        match self {
+            Self::NameConflict(kind) => format!(
+                "a {kind} with this name already exists and is not owned by this {owner}. Delete it or rename the {owner}"
+            ),
+            Self::Invalid(reason) => reason.clone(),
+            Self::ApplyFailed(kind, cause) => {
+                format!("the API server rejected the {kind}: {cause}")
+            }
+            Self::TokenIssueFailed(cause) => {
+                format!("failed to get a dataplane token from the zone: {cause}")
+            }
+        }
+    }
 }
 
 fn ready_condition(
@@ -138,7 +150,7 @@ fn ready_condition(
         }
     }
     let service = observed.service.as_ref();
-    match service.and_then(|service| service_address(instance.spec.service_type, service)) {
+    match service.and_then(|service| first_address(instance, service)) {
         Some(_) => StatusCondition::new(READY, ConditionStatus::True, READY, ""),
         None => {
             let message = "the Service has no address yet";
@@ -153,7 +165,7 @@ fn ready_condition(
 }
 
 /// Returns the most specific message about why the pods are unavailable.
-fn unavailable_message(observed: &ObservedInstance) -> String {
+pub(crate) fn unavailable_message(observed: &ObservedInstance) -> String {
     let find_condition = |kind| condition(observed.deployment.as_ref()?, kind);
     let failure = find_condition("ReplicaFailure")
         .filter(|failure| failure.status.as_deref() == Some("True"));
@@ -177,16 +189,26 @@ pub(super) fn condition<'a>(
         .find(|condition| condition.type_.as_deref() == Some(kind))
 }
 
-/// Returns the address at which clients reach the Service, or `None` if it has none yet.
-fn service_address(service_type: ServiceType, service: &ObservedGatewayService) -> Option<String> {
+fn first_address(instance: &GatewayInstance, service: &ObservedGatewayService) -> Option<String> {
+    let addresses = service_addresses(instance.spec.service_type, service);
+    addresses.into_iter().next()
+}
+
+/// Returns the IP addresses and hostnames at which clients reach the Service.
+pub(crate) fn service_addresses(
+    service_type: ServiceType,
+    service: &ObservedGatewayService,
+) -> Vec<String> {
     if service_type == ServiceType::LoadBalancer {
-        let balancer = service.status.load_balancer.as_ref()?;
-        let first = balancer.ingress.as_ref()?.first()?;
-        return first.ip.clone().or_else(|| first.hostname.clone());
+        let balancer = service.status.load_balancer.iter();
+        return (balancer.flat_map(|balancer| balancer.ingress.iter().flatten()))
+            .filter_map(|ingress| ingress.ip.clone().or_else(|| ingress.hostname.clone()))
+            .collect();
     }
     let spec = &service.spec;
-    let mut cluster_ips = spec.cluster_ips.iter().chain([&spec.cluster_ip]);
-    cluster_ips
-        .find(|address| !address.is_empty() && *address != "None")
+    let secondary = spec.cluster_ips.iter().filter(|ip| **ip != spec.cluster_ip);
+    (std::iter::once(&spec.cluster_ip).chain(secondary))
+        .filter(|address| !address.is_empty() && *address != "None")
         .cloned()
+        .collect()
 }

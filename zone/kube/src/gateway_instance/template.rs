@@ -64,7 +64,7 @@ impl ServiceTemplateSpec {
     ///
     /// # Errors
     /// Returns a message that names the first field that it cannot have.
-    pub(super) fn check_type(&self, service_type: ServiceType) -> Result<(), String> {
+    pub(crate) fn check_type(&self, service_type: ServiceType) -> Result<(), String> {
         let (field, required) = match service_type {
             ServiceType::LoadBalancer => return Ok(()),
             ServiceType::ClusterIp if !self.external_traffic_policy.is_empty() => {
@@ -110,7 +110,8 @@ pub(crate) struct PodTemplateSpec {
     /// Tolerations, as in a pod's spec.
     #[schemars(schema_with = "schema::undocumented::<Vec<Toleration>>")]
     pub(crate) tolerations: Option<Vec<Toleration>>,
-    /// Topology spread constraints, as in a pod's spec. The pods have the label `app: NAME`.
+    /// Topology spread constraints, as in a pod's spec. The pods of a MeshGatewayInstance have
+    /// the label `app: NAME`, and those of a Gateway `gateway.networking.k8s.io/gateway-name: NAME`.
     #[schemars(schema_with = "schema::undocumented::<Vec<TopologySpreadConstraint>>")]
     pub(crate) topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
     /// PriorityClass of the pods.

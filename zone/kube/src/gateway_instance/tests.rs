@@ -11,6 +11,7 @@ use super::desired::{DesiredInstance, GatewaySettings, ObservedInstance, desired
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::ObservedGatewayService;
 use super::spec::{GatewayInstance, InstanceStatus};
+use super::workload::is_controlled_by;
 use crate::control_plane::ProxyKeys;
 use crate::proxy::ProxySettings;
 
@@ -499,7 +500,10 @@ fn instance_owns_only_objects_that_it_controls() {
         change(&mut owner);
         let service: ObservedGatewayService =
             serde_json::from_value(json!({ "metadata": { "ownerReferences": [owner] } })).unwrap();
-        default_instance().owns(kube::ResourceExt::owner_references(&service))
+        is_controlled_by(
+            kube::ResourceExt::owner_references(&service),
+            &default_instance().owner_reference(),
+        )
     };
     assert!(owner(|_| {}));
     assert!(
@@ -507,5 +511,8 @@ fn instance_owns_only_objects_that_it_controls() {
         "the object belongs to an earlier instance with the same name"
     );
     assert!(!owner(|owner| owner["controller"] = false.into()));
-    assert!(!default_instance().owns(&[]));
+    assert!(!is_controlled_by(
+        &[],
+        &default_instance().owner_reference()
+    ));
 }

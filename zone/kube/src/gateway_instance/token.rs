@@ -7,19 +7,18 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt as _;
 
-use super::deployment::managed_by_labels;
 use super::desired::ObservedInstance;
-use super::spec::GatewayInstance;
+use super::template::TemplateMeta;
+use super::workload::GatewayWorkload;
 use crate::control_plane::ProxyKey;
 use crate::proxy::{CA_FILE, TOKEN_FILE};
 
 /// Token lifetime. A token is renewed after half of it.
 pub(crate) const TOKEN_TTL: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Deployment annotation that describes the token in the Secret, so the controller needs no
-/// permission to read Secrets.
+/// Deployment annotation that describes the token in the Secret, so the controller does not have
+/// to watch Secrets.
 pub(super) const TOKEN_ANNOTATION: &str = "torii.io/proxy-token";
 
 /// Claims and expiry of the token in an instance's Secret.
@@ -109,23 +108,17 @@ impl fmt::Display for TokenAnnotation {
     }
 }
 
-/// Returns the name of an instance's token Secret.
-pub(super) fn secret_name(instance: &GatewayInstance) -> String {
-    format!("{}-torii-proxy", instance.name())
+/// Returns the name of the token Secret of the workload with this name.
+pub(crate) fn secret_name(workload: &str) -> String {
+    format!("{workload}-torii-proxy")
 }
 
 /// Builds the Secret that the gateway pods mount.
-pub(crate) fn build_secret(instance: &GatewayInstance, token: &str, ca: &str) -> Secret {
+pub(crate) fn build_secret(workload: &GatewayWorkload, token: &str, ca: &str) -> Secret {
     let data = [(TOKEN_FILE, token), (CA_FILE, ca)]
         .map(|(key, text)| (key.to_owned(), ByteString(text.as_bytes().to_vec())));
     Secret {
-        metadata: ObjectMeta {
-            name: Some(secret_name(instance)),
-            namespace: Some(instance.namespace().to_owned()),
-            labels: Some(managed_by_labels()),
-            owner_references: Some(vec![instance.owner_reference()]),
-            ..ObjectMeta::default()
-        },
+        metadata: workload.object_meta(secret_name(&workload.name), TemplateMeta::default()),
         data: Some(BTreeMap::from(data)),
         ..Secret::default()
     }

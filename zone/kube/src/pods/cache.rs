@@ -21,7 +21,7 @@ use super::other_pods::OtherPods;
 use super::service_addresses::convert_service;
 use super::service_upstream;
 use crate::cluster::{
-    Guarded, GuardedEvent, NamespaceCache, NamespacedName, ObjectCache, ObjectChange,
+    CachedObjectChange, Guarded, GuardedEvent, NamespaceCache, NamespacedName, ObjectCache,
     namespaced_name,
 };
 
@@ -57,7 +57,7 @@ pub(super) struct AffectedObjects {
 }
 
 /// Applies an event and returns the changes to the fields that `K` keeps.
-fn apply_event<K>(cache: &mut ObjectCache<K>, event: GuardedEvent<K>) -> Vec<ObjectChange<K>>
+fn apply_event<K>(cache: &mut ObjectCache<K>, event: GuardedEvent<K>) -> Vec<CachedObjectChange<K>>
 where
     K: Resource<DynamicType = ()> + Clone + PartialEq,
 {

@@ -124,6 +124,24 @@ impl Fixture {
         self.children.push((name.to_owned(), child, stop));
     }
 
+    /// Kills a process, which cannot clean up.
+    pub(crate) fn kill(&mut self, name: &str) {
+        let child = self.children.iter_mut().find(|child| child.0 == name);
+        child.unwrap().2 = Signal::KILL;
+        self.stop(name);
+    }
+
+    /// Sends a signal to a process.
+    pub(crate) fn signal(&self, name: &str, signal: Signal) {
+        let child = self.children.iter().find(|child| child.0 == name);
+        kill_process(Pid::from_child(&child.unwrap().1), signal).unwrap();
+    }
+
+    /// Runs `torii` with `arguments` as the process `name`.
+    pub(crate) fn start_torii(&mut self, name: &str, arguments: &str) {
+        self.spawn(name, self.command(&self.torii, arguments), Signal::TERM);
+    }
+
     /// Stops a process and waits for it to exit.
     pub(crate) fn stop(&mut self, name: &str) {
         let index = self.children.iter().position(|child| child.0 == name);

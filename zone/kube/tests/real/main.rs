@@ -8,9 +8,12 @@
 
 mod failover;
 mod fixture;
+mod gateway_api;
+mod gateway_crds;
 mod ingress;
 mod instances;
 mod pods;
+mod provisioning;
 mod readiness;
 mod resource_sync;
 mod webhooks;

@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use torii_gateway_api::{BackendUse, ServicePortUse};
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::tags::SERVICE;
 use torii_resource::{ResourceKey, kinds};
 
@@ -16,7 +18,7 @@ use crate::model::{ProxyId, ServiceBackend, is_ready, parse_ip};
 pub struct Instance {
     /// The service name.
     pub service: Arc<str>,
-    /// The resource that defines the address: a Dataplane, an ExternalService, or the ZoneIngress
+    /// The resource that defines the address: a Dataplane, an ExternalService, a BackendService, or the ZoneIngress
     /// of remote instances.
     pub resource: ResourceKey,
     /// The port that clients connect to.
@@ -58,6 +60,38 @@ impl Index {
             resource: local().or_else(remote).or_else(external_key)?,
             port: address.port().into(),
             endpoint_count: self.endpoint_count(mesh, service),
+        })
+    }
+
+    /// Like [`Self::instance`], for the Kubernetes Services that the Gateway of `proxy` routes to.
+    pub fn service_instance(
+        &self,
+        proxy: &ProxyId,
+        service: &str,
+        address: SocketAddr,
+    ) -> Option<Instance> {
+        let (name, rest) = service.split_once('_')?;
+        let (namespace, port) = rest.split_once("_svc_")?;
+        let first = ServicePortUse {
+            service: NamespacedName::new(namespace, name),
+            port: port.parse().ok()?,
+            usage: BackendUse::Http,
+        };
+        let last = ServicePortUse {
+            usage: BackendUse::TlsPassthrough,
+            ..first.clone()
+        };
+        let view = self.view(proxy)?;
+        let services = &view.group.api.as_ref()?.gateway.services;
+        let (_, resolved) = services.range(first..=last).next()?;
+        let port = address.port().into();
+        let mut endpoints = resolved.endpoints.iter();
+        let exists = endpoints.any(|own| (own.address, own.port) == (address.ip(), port));
+        exists.then(|| Instance {
+            service: Arc::from(service),
+            resource: resolved.source.resource.key(),
+            port,
+            endpoint_count: resolved.endpoints.len(),
         })
     }
 

@@ -13,7 +13,7 @@ use torii_proto::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 use crate::gateway::route::HostContext;
 use crate::gateway::{route_match, tags};
 use crate::policy::{load_balancer, retry};
-use crate::{fractional_percent, wire};
+use crate::{fractional_percent, header, wire};
 
 /// Builds the action, without its path rewrite.
 pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteAction {
@@ -25,8 +25,12 @@ pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteActio
         policy => policy,
     };
     let mirrors = forward.mirrors.iter();
+    let not_found = match forward.grpc {
+        true => ClusterNotFoundResponseCode::ServiceUnavailable,
+        false => ClusterNotFoundResponseCode::InternalServerError,
+    };
     RouteAction {
-        cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError as i32,
+        cluster_not_found_response_code: not_found as i32,
         idle_timeout: traffic
             .stream_idle_timeout
             .as_ref()
@@ -67,10 +71,12 @@ fn mirror_policy(mirror: &Mirror, backends: &[Backend], tags: &str) -> RequestMi
     }
 }
 
-/// Returns a single cluster if there is only one, and weighted clusters otherwise.
+/// Returns a single cluster if there is only one and it has no edits, and weighted clusters otherwise.
 fn cluster_specifier(forward: &Forward) -> ClusterSpecifier {
     let backends = &forward.backends;
-    if let [only] = &backends[..] {
+    if let [only] = &backends[..]
+        && only.edits.is_none()
+    {
         return ClusterSpecifier::Cluster(only.target.cluster().to_owned());
     }
     let mut weights: Vec<u32> = backends.iter().map(|backend| backend.weight).collect();
@@ -78,14 +84,18 @@ fn cluster_specifier(forward: &Forward) -> ClusterSpecifier {
     if mirrors.any(|mirror| mirror.percentage.get() < 100.0) {
         decorrelate(&mut weights);
     }
-    let clusters = backends
-        .iter()
-        .zip(weights)
-        .map(|(backend, weight)| ClusterWeight {
+    let clusters = backends.iter().zip(weights).map(|(backend, weight)| {
+        let edits = backend.edits.clone().unwrap_or_default();
+        ClusterWeight {
             name: backend.target.cluster().to_owned(),
             weight: wire::uint32(weight),
+            request_headers_to_add: header::options(&edits.request.values),
+            request_headers_to_remove: edits.request.remove.clone(),
+            response_headers_to_add: header::options(&edits.response.values),
+            response_headers_to_remove: edits.response.remove.clone(),
             ..ClusterWeight::default()
-        });
+        }
+    });
     ClusterSpecifier::WeightedClusters(WeightedCluster {
         clusters: clusters.collect(),
         ..WeightedCluster::default()

@@ -17,7 +17,7 @@ use torii_proto::envoy::extensions::filters::http::compressor::v3::Compressor;
 use torii_proto::envoy::extensions::filters::http::compressor::v3::compressor::ResponseDirectionConfig;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
-    PathWithEscapedSlashesAction, RouteSpecifier, UpgradeConfig,
+    PathWithEscapedSlashesAction, RouteSpecifier, ServerHeaderTransformation, UpgradeConfig,
 };
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
@@ -31,7 +31,7 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 
 use crate::cluster::STREAM_WINDOW;
-use crate::policy::{access_log, fault_injection, permission, rate_limit, tracing};
+use crate::policy::{access_log, cors, fault_injection, permission, rate_limit, tracing};
 use crate::stats;
 use crate::{http, wire};
 
@@ -58,6 +58,9 @@ const MAX_HEADER_COUNT: u32 = http::MAX_HEADER_COUNT / 2;
 /// so that a stalled upload does not block other streams.
 const CONNECTION_WINDOW: u32 = 4 * STREAM_WINDOW;
 
+/// Name of the HTTP filter that compresses responses.
+pub(crate) const GZIP_FILTER: &str = "gzip-compress";
+
 /// Proxy-level settings needed to build the filters of a chain.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ChainContext<'a> {
@@ -77,6 +80,16 @@ pub(super) fn http(
     context: ChainContext<'_>,
 ) -> Filter {
     let mut manager = connection_manager(routes, chain, downstream, context);
+    if context.gateway.is_gateway_api() {
+        // Responses change only as routes specify, which includes their Server header.
+        manager.server_name.clear();
+        manager.set_server_header_transformation(ServerHeaderTransformation::PassThrough);
+        manager
+            .http_filters
+            .retain(|filter| filter.name != GZIP_FILTER);
+        // First, so that scripts can also read the responses of the other filters.
+        manager.http_filters.insert(0, cors::filter());
+    }
     if let Some(timeouts) = &chain.timeouts {
         let options = manager.common_http_protocol_options.get_or_insert_default();
         options.idle_timeout = Some(wire::duration(timeouts.idle.value));
@@ -224,7 +237,7 @@ fn http_filters(downstream: DownstreamKind, extra_faults: usize) -> Vec<HttpFilt
     let permission = (downstream == DownstreamKind::EnvoyOnly).then(permission::filter);
     let others = [
         rate_limit::filter(),
-        filter("gzip-compress", wire::any(&compressor)),
+        filter(GZIP_FILTER, wire::any(&compressor)),
         fault_injection::filter(),
     ];
     let router = filter("envoy.filters.http.router", wire::any(&Router::default()));

@@ -12,6 +12,7 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::cluster::BUFFER_LIMIT;
 use crate::gateway::filter_chain::{self, ChainContext, DownstreamKind};
+use crate::gateway::udp;
 use crate::policy::access_log;
 use crate::resource::XdsResource;
 use crate::tls::inspector::tls_inspector;
@@ -25,8 +26,9 @@ pub(super) fn render(
     listener: &ir::Listener,
 ) -> Option<XdsResource> {
     let (primary, others) = proxy.addresses.split_first()?;
-    if listener.chains.is_empty() {
-        return None;
+    let first = listener.chains.first()?;
+    if let Traffic::Udp(backend) = &first.traffic {
+        return Some(udp::render(gateway, proxy, listener, backend));
     }
     let chain_context = ChainContext {
         gateway,
@@ -60,6 +62,7 @@ pub(super) fn render(
                 let targets = route.backends.iter().map(|backend| &backend.target);
                 clusters.extend(targets.filter_map(ir::Target::valid_cluster).cloned());
             }
+            Traffic::Udp(_) | Traffic::Closed(_) => {}
         }
     }
     // The inspector waits for the client's first bytes, so plaintext ports must not have it. It
@@ -94,7 +97,10 @@ fn tls_socket(chain: &ir::Chain, mesh: &str) -> Option<TlsSocket> {
         DownstreamTls::None | DownstreamTls::Passthrough => None,
         DownstreamTls::Terminate(certificates) => {
             let http = matches!(chain.traffic, Traffic::Http { .. });
-            Some(context::downstream(certificates, http))
+            Some(match &chain.client_validation {
+                Some(validation) => context::downstream_validating(certificates, http, validation),
+                None => context::downstream(certificates, http),
+            })
         }
         DownstreamTls::Mesh => Some(context::cross_mesh(mesh)),
     }
@@ -123,9 +129,16 @@ fn build_chain(
             } else {
                 DownstreamKind::Any
             };
-            filter_chain::http(route_table, chain, downstream, chain_context)
+            Some(filter_chain::http(
+                route_table,
+                chain,
+                downstream,
+                chain_context,
+            ))
         }
-        Traffic::Tcp(route) => filter_chain::tcp(route, chain_context),
+        Traffic::Tcp(route) => Some(filter_chain::tcp(route, chain_context)),
+        // Envoy closes the connections of a chain without filters.
+        Traffic::Udp(_) | Traffic::Closed(_) => None,
     };
     FilterChain {
         filter_chain_match: chain_match,
@@ -137,7 +150,7 @@ fn build_chain(
             .connection_rate
             .iter()
             .map(crate::policy::rate_limit::connection_filter))
-        .chain([filter])
+        .chain(filter)
         .collect(),
         ..FilterChain::default()
     }

@@ -18,7 +18,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{BoolValue, Struct, UInt64Value, Value};
 
 use crate::gateway::{action, redirect, route_match, tags};
-use crate::policy::{fault_injection, permission, rate_limit, retry};
+use crate::policy::{cors, fault_injection, permission, rate_limit, retry};
 use crate::{header, unsent, wire};
 
 /// Field number of `RouteConfiguration.virtual_hosts`.
@@ -123,8 +123,8 @@ pub(super) struct HostContext<'a> {
     pub(super) retry: Option<&'a RetryPolicy>,
 }
 
-/// Encodes a route and appends it to an encoded virtual host. Some routes need two Envoy routes,
-/// which then have the same name.
+/// Encodes a route and appends it to an encoded virtual host. Some routes need several Envoy
+/// routes, which then have the same name.
 pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &mut Vec<u8>) {
     let rule = &route.rule;
     let mut message = Route {
@@ -148,7 +148,7 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             }
             let limit = traffic.rate_limit.as_ref();
             message.metadata = limit.map(|limit| rate_limit_metadata(&limit.source.resource.name));
-            filters = encode_filter_configs(traffic);
+            filters = encode_filter_configs(forward);
         }
         Action::Redirect(spec) => {
             message
@@ -156,9 +156,22 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
                 .splice(..0, redirect::location_header(spec));
             message.action = Some(EnvoyAction::Redirect(redirect::action(spec)));
         }
+        Action::Fail(failed) => {
+            message.action = Some(EnvoyAction::DirectResponse(DirectResponseAction {
+                status: failed.status.into(),
+                ..DirectResponseAction::default()
+            }));
+        }
     }
-    for (path, rewrite) in route_match::paths(route) {
-        message.r#match = Some(route_match::route_match(&route.matcher, path));
+    // The CORS filter answers the requests that the preflight match selects.
+    let preflight = route.preflight_match();
+    let matchers = preflight.iter().chain([&route.matcher]);
+    let variants = matchers.flat_map(|matcher| {
+        let paths = route_match::paths(route).into_iter();
+        paths.map(move |(path, rewrite)| (route_match::route_match(matcher, path), rewrite))
+    });
+    for (route_match, rewrite) in variants {
+        message.r#match = Some(route_match);
         match &mut message.action {
             Some(EnvoyAction::Route(action)) => action::set_path_rewrite(rewrite.as_ref(), action),
             Some(EnvoyAction::Redirect(action)) => {
@@ -173,11 +186,14 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
 }
 
 /// Encodes the per-route configuration of the HTTP filters, as `Route.typed_per_filter_config`.
-fn encode_filter_configs(traffic: &ir::TrafficPolicy) -> Vec<u8> {
+fn encode_filter_configs(forward: &ir::Forward) -> Vec<u8> {
+    let traffic = &forward.traffic;
+    let cors = forward.cors.as_deref().map(cors::config);
     let fault = traffic.fault.as_ref().map(fault_injection::config);
     let limit = traffic.rate_limit.as_ref().map(rate_limit::config);
     // Sorted by filter name.
     let configs = [
+        cors.map(|config| (cors::FILTER, wire::any(&config))),
         fault.map(|config| (fault_injection::FILTER, wire::any(&config))),
         limit.map(|config| (rate_limit::FILTER, wire::any(&config))),
     ];

@@ -111,7 +111,7 @@ fn rank(value: &ValueMatch) -> u8 {
 }
 
 /// Returns the matcher of a condition on the value, or `None` for one on presence.
-fn string_matcher(value: &ValueMatch) -> Option<StringMatcher> {
+pub(crate) fn string_matcher(value: &ValueMatch) -> Option<StringMatcher> {
     let pattern = match value {
         ValueMatch::Exact(text) => MatchPattern::Exact(text.clone()),
         ValueMatch::Prefix(text) => MatchPattern::Prefix(text.clone()),

@@ -54,7 +54,7 @@ impl EncodedTable {
         let mut body = route::encode_config_head(name, &table.tags_header);
         body.reserve(self.body.len());
         let mut hosts = Vec::with_capacity(table.hosts.len());
-        for host in &table.hosts {
+        for host in table.all_hosts() {
             let (message, offsets) = match previous.remove(&host.domain) {
                 Some(old) if Arc::ptr_eq(&old.host, host) => {
                     (self.body.slice(old.range), old.offsets)
@@ -160,7 +160,7 @@ impl EncodedTable {
 fn clusters(route: &ir::Route) -> impl Iterator<Item = &Arc<str>> {
     let forward = match &route.rule.action {
         Action::Forward(forward) => Some(forward),
-        Action::Redirect(_) => None,
+        Action::Redirect(_) | Action::Fail(_) => None,
     };
     let targets = forward.into_iter().flat_map(|forward| {
         let backends = forward.backends.iter().map(|backend| &backend.target);

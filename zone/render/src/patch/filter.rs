@@ -13,7 +13,7 @@ use crate::patch::edit::{PatchMatch, SnapshotEditor, decode, filter_lists, for_e
 use crate::patch::effect::Effect;
 use crate::patch::order;
 use crate::patch::resource::has_tags;
-use crate::policy::{fault_injection, rate_limit};
+use crate::policy::{cors, fault_injection, rate_limit};
 use crate::resource::TypeUrl;
 
 /// A network filter or an HTTP filter.
@@ -186,7 +186,8 @@ pub(super) fn http(
 /// the request's filters.
 fn enable_policy_filters(filters: &mut [HttpFilter]) {
     for filter in filters {
-        filter.disabled &= ![rate_limit::FILTER, fault_injection::FILTER].contains(&&*filter.name);
+        filter.disabled &=
+            ![cors::FILTER, rate_limit::FILTER, fault_injection::FILTER].contains(&&*filter.name);
     }
 }
 

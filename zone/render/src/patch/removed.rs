@@ -157,7 +157,7 @@ fn removed_routes<'a>(
     });
     let hosts = gateway.route_tables.get(table).into_iter();
     let routes = hosts
-        .flat_map(|table| &table.hosts)
+        .flat_map(|table| table.all_hosts())
         .flat_map(|host| &host.routes);
     let removed = routes.filter(|route| {
         let name = route.id.to_string();

@@ -18,7 +18,7 @@ use crate::resource::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
 use crate::scoped_routes::{ScopedListeners, ScopedRouteTables};
 use crate::tls::identity::ProxyIdentity;
 use crate::tls::secret;
-use crate::{cluster, patch};
+use crate::{cluster, patch, traffic_log};
 
 /// The inputs that are specific to one proxy of a group.
 #[derive(Clone, Debug)]
@@ -169,9 +169,13 @@ impl CachedProxy {
                 .then(|| Arc::new(ProxyIdentity::placeholder()))
         };
         let identity = input.identity.clone().or_else(placeholder);
+        let mut snapshot = render_listeners(gateway, &proxy);
+        if let Some(pipe) = &input.telemetry.traffic_pipe {
+            traffic_log::add(&gateway.listeners, pipe, &mut snapshot);
+        }
         Self {
             translator: proxies.clone(),
-            snapshot: render_listeners(gateway, &proxy),
+            snapshot,
             errors,
             notes,
             identity: identity.map(|identity| {

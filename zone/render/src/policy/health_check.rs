@@ -69,7 +69,7 @@ fn checker(request: &ProbeRequest, protocol: Protocol) -> HealthChecker {
     // Unlike Kuma, this uses HTTP/2 for gRPC too (policies §9.1, 5).
     let codec = match protocol {
         Protocol::Http2 => CodecClientType::Http2,
-        Protocol::Http1 | Protocol::Tcp => CodecClientType::Http1,
+        Protocol::Http1 | Protocol::Tcp | Protocol::Udp => CodecClientType::Http1,
     };
     match request {
         ProbeRequest::Tcp { send, receive } => HealthChecker::TcpHealthCheck(TcpHealthCheck {

@@ -37,6 +37,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use torii_ir::format;
 
+use crate::gateway::filter_chain::GZIP_FILTER;
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion};
 use crate::scoped_routes::{
     ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, is_policy_filter, scope_key,
@@ -44,12 +45,12 @@ use crate::scoped_routes::{
 use crate::{header, wire};
 
 /// Torii's HTTP filters that routes do not configure.
-const FIXED_FILTERS: [&str; 2] = ["gzip-compress", "envoy.filters.http.router"];
+const FIXED_FILTERS: [&str; 2] = [GZIP_FILTER, "envoy.filters.http.router"];
 
 /// Returns the listener with SRDS in place of each of `tables`, or `None` if it must keep them
 /// whole.
 pub(super) fn to_scoped(
-    resource: &Arc<XdsResource>,
+    resource: &XdsResource,
     tables: &BTreeSet<Arc<str>>,
 ) -> Option<XdsResource> {
     let mut listener = Listener::decode(resource.body.clone()).ok()?;
@@ -78,8 +79,7 @@ pub(super) fn to_scoped(
         version: XdsResourceVersion::from_body(&body),
         body: Bytes::from(body),
         scoped: true,
-        unscoped: Some(resource.clone()),
-        ..XdsResource::clone(resource)
+        ..resource.clone()
     };
     scoped.routes.retain(|name| !tables.contains(name));
     Some(scoped)

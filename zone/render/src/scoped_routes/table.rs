@@ -91,17 +91,17 @@ impl SplitRouteTable {
             // The old key would keep the whole previous body in memory.
             self.hosts.insert(encoded.clone(), host);
         }
-        let fields = [&*head, &common_hosts].concat();
-        let domains = [ANY_HOST.to_owned()];
-        self.common = Some(Table::new(original, &domains, fields, common_clusters));
+        self.common = Some(Table::common(
+            original,
+            &head,
+            &common_hosts,
+            common_clusters,
+        ));
         for table in previous.values().filter_map(|host| host.table.as_ref()) {
             table.remove_from(output);
         }
         for table in self.tables() {
-            output.upsert(TypeUrl::Route, table.resource.clone());
-            for scope in &table.scopes {
-                output.upsert(TypeUrl::ScopedRoute, scope.clone());
-            }
+            table.insert_into(output);
         }
         let exact = self.hosts.values().filter(|host| host.table.is_some());
         let threshold = match self.has_many_hosts {
@@ -159,6 +159,17 @@ impl Host {
 }
 
 impl Table {
+    /// Builds the part of `original` for the hosts that have none of their own.
+    fn common(
+        original: &XdsResource,
+        head: &[u8],
+        hosts: &[u8],
+        clusters: impl IntoIterator<Item = Arc<str>>,
+    ) -> Self {
+        let domains = [ANY_HOST.to_owned()];
+        Self::new(original, &domains, [head, hosts].concat(), clusters)
+    }
+
     /// Builds the part of `original` for `domains`, from its encoded fields other than the name.
     fn new(
         original: &XdsResource,
@@ -187,12 +198,45 @@ impl Table {
         }
     }
 
+    fn insert_into(&self, output: &mut XdsSnapshot) {
+        output.upsert(TypeUrl::Route, self.resource.clone());
+        for scope in &self.scopes {
+            output.upsert(TypeUrl::ScopedRoute, scope.clone());
+        }
+    }
+
     fn remove_from(&self, output: &mut XdsSnapshot) {
         output.remove(TypeUrl::Route, &self.resource.name);
         for scope in &self.scopes {
             output.remove(TypeUrl::ScopedRoute, &scope.name);
         }
     }
+}
+
+/// Inserts the route configuration and the scope of one exact host. `part` is a route configuration
+/// with only that host, and has the name of the whole.
+pub(crate) fn insert_host(part: &XdsResource, output: &mut XdsSnapshot) {
+    let (head, hosts) = split(&part.body);
+    let tables = hosts
+        .iter()
+        .filter_map(|host| Host::new(part, &head, host).table);
+    tables.for_each(|table| table.insert_into(output));
+}
+
+/// Like [`insert_host`], for a `part` with all hosts that have a wildcard.
+pub(crate) fn insert_common(part: &XdsResource, output: &mut XdsSnapshot) {
+    let (head, hosts) = split(&part.body);
+    let mut fields = Vec::new();
+    for host in &hosts {
+        wire::append(&mut fields, VIRTUAL_HOSTS, host);
+    }
+    Table::common(part, &head, &fields, part.clusters.iter().cloned()).insert_into(output);
+}
+
+/// Removes what was inserted for one domain of the route configuration `whole`.
+pub(crate) fn remove_part(whole: &str, domain: &str, output: &mut XdsSnapshot) {
+    output.remove(TypeUrl::Route, &name::host_route_table(whole, domain));
+    output.remove(TypeUrl::ScopedRoute, &scope_key(whole, domain));
 }
 
 /// Returns the encoded field to append to a virtual host that has its own route configuration. It

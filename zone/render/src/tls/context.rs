@@ -12,6 +12,7 @@ use torii_ir::{self as ir, SecretName};
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::transport_socket::ConfigType;
+use torii_proto::envoy::extensions::transport_sockets::tls::v3::certificate_validation_context::TrustChainVerification;
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::common_tls_context::{
     CombinedCertificateValidationContext, ValidationContextType,
 };
@@ -50,6 +51,35 @@ pub struct TlsSocket {
 /// Builds the socket that terminates TLS at a gateway, without client authentication
 /// (gateway-xds §2.4, §5.3). If `http` is true, it negotiates HTTP/2 or HTTP/1.1 with ALPN.
 pub fn downstream(certificates: &[SecretName], http: bool) -> TlsSocket {
+    let context = downstream_context(certificates, http);
+    socket(&context, certificates.iter().cloned())
+}
+
+/// Like [`downstream`], but asks clients for a certificate and validates it.
+pub(crate) fn downstream_validating(
+    certificates: &[SecretName],
+    http: bool,
+    validation: &ir::ClientVerification,
+) -> TlsSocket {
+    let verification = match validation.insecure_fallback {
+        true => TrustChainVerification::AcceptUntrusted,
+        false => TrustChainVerification::VerifyTrustChain,
+    };
+    let rules = CertificateValidationContext {
+        trust_chain_verification: verification as i32,
+        ..CertificateValidationContext::default()
+    };
+    let mut context = downstream_context(certificates, http);
+    let common = context.common_tls_context.get_or_insert_default();
+    common.validation_context_type = Some(validation_with_sds(rules, &validation.ca));
+    context.require_client_certificate = Some(BoolValue {
+        value: !validation.insecure_fallback,
+    });
+    let secrets = certificates.iter().chain([&validation.ca]);
+    socket(&context, secrets.cloned())
+}
+
+fn downstream_context(certificates: &[SecretName], http: bool) -> DownstreamTlsContext {
     let protocols: &[&str] = if http { &["h2", "http/1.1"] } else { &[] };
     let mut configs: Vec<SdsSecretConfig> = Vec::new();
     for name in certificates {
@@ -57,7 +87,7 @@ pub fn downstream(certificates: &[SecretName], http: bool) -> TlsSocket {
             configs.push(sds_secret_config(name));
         }
     }
-    let context = DownstreamTlsContext {
+    DownstreamTlsContext {
         common_tls_context: Some(CommonTlsContext {
             tls_params: Some(TlsParameters {
                 tls_minimum_protocol_version: TlsProtocol::TlSv12 as i32,
@@ -69,8 +99,7 @@ pub fn downstream(certificates: &[SecretName], http: bool) -> TlsSocket {
         }),
         require_client_certificate: Some(BoolValue { value: false }),
         ..DownstreamTlsContext::default()
-    };
-    socket(&context, certificates.iter().cloned())
+    }
 }
 
 /// Builds the socket of a cross-mesh gateway listener, which accepts an identity from any mesh
@@ -194,19 +223,27 @@ fn mesh_context(
     ca: &SecretName,
     peers: Vec<SubjectAltNameMatcher>,
 ) -> CommonTlsContext {
-    let validation = CombinedCertificateValidationContext {
-        default_validation_context: Some(CertificateValidationContext {
-            match_typed_subject_alt_names: peers,
-            ..CertificateValidationContext::default()
-        }),
-        validation_context_sds_secret_config: Some(sds_secret_config(ca)),
-        ..CombinedCertificateValidationContext::default()
+    let rules = CertificateValidationContext {
+        match_typed_subject_alt_names: peers,
+        ..CertificateValidationContext::default()
     };
     CommonTlsContext {
         tls_certificate_sds_secret_configs: vec![sds_secret_config(identity)],
-        validation_context_type: Some(ValidationContextType::CombinedValidationContext(validation)),
+        validation_context_type: Some(validation_with_sds(rules, ca)),
         ..CommonTlsContext::default()
     }
+}
+
+/// Validates peers by `rules` and against the bundle `ca`, which Envoy gets over SDS.
+pub(super) fn validation_with_sds(
+    rules: CertificateValidationContext,
+    ca: &SecretName,
+) -> ValidationContextType {
+    ValidationContextType::CombinedValidationContext(CombinedCertificateValidationContext {
+        default_validation_context: Some(rules),
+        validation_context_sds_secret_config: Some(sds_secret_config(ca)),
+        ..CombinedCertificateValidationContext::default()
+    })
 }
 
 /// Builds the socket for direct TLS to an external service (gateway-xds §4.7). All certificates are
@@ -294,7 +331,7 @@ fn san_pattern(name: &ir::SanMatch) -> MatchPattern {
     }
 }
 
-fn san_matcher(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
+pub(super) fn san_matcher(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
     SubjectAltNameMatcher {
         san_type: san_type as i32,
         matcher: Some(StringMatcher {
@@ -305,14 +342,14 @@ fn san_matcher(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatche
     }
 }
 
-fn sds_secret_config(name: &SecretName) -> SdsSecretConfig {
+pub(super) fn sds_secret_config(name: &SecretName) -> SdsSecretConfig {
     SdsSecretConfig {
         name: name.as_str().to_owned(),
         sds_config: Some(wire::ads()),
     }
 }
 
-fn socket<M: Message + Name>(
+pub(super) fn socket<M: Message + Name>(
     context: &M,
     secrets: impl IntoIterator<Item = SecretName>,
 ) -> TlsSocket {

@@ -18,6 +18,7 @@ mod compare;
 mod echo;
 mod envoy;
 mod fixture;
+mod gateway_api;
 mod requests;
 mod run;
 mod seed;

@@ -14,6 +14,8 @@ mod conformance;
 mod ecds;
 mod egress;
 mod envoy;
+mod gateway_api_routes;
+mod gateway_api_updates;
 mod golden;
 mod hostnames;
 mod incremental;

@@ -6,6 +6,8 @@ mod cross_mesh;
 mod cross_zone;
 mod edge;
 mod external_tls;
+mod gateway_api_streams;
+mod gateway_api_tls;
 mod network;
 mod on_demand;
 mod retries;

@@ -57,6 +57,12 @@ impl Fixture {
                 admission.status_table.clone(),
                 crate::pki::certificates::ProxyCertificates::new(torii_runtime::clock::now),
             ),
+            gateway_api: crate::gateway_api::GatewayApiStatus::new(
+                zone.store.clone(),
+                admission.engine.clone(),
+                admission.snapshots.clone(),
+                admission.status_table.clone(),
+            ),
             kds_status: Arc::new(watch::Sender::new(KdsClientStatus::default())),
             reconnect: Arc::new(Notify::new()),
             name_conflicts: crate::proxies::name_conflicts::NameConflicts::default(),

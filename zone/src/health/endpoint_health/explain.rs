@@ -31,7 +31,7 @@ pub(crate) fn add_health(
     tracker: &EndpointHealthTracker,
     proxy: &ProxyId,
 ) {
-    add_to_traces(explanation.outcome.backends_mut(), tracker, proxy);
+    add_backend_health(explanation.outcome.backends_mut(), tracker, proxy);
 }
 
 /// Adds the endpoint health that `proxy` has reported, if any, to a sidecar's outbound explanation.
@@ -41,11 +41,16 @@ pub(crate) fn add_outbound_health(
     proxy: &ProxyId,
 ) {
     if let OutboundOutcome::Sent { backends: traces } = &mut explanation.outcome {
-        add_to_traces(traces, tracker, proxy);
+        add_backend_health(traces, tracker, proxy);
     }
 }
 
-fn add_to_traces(traces: &mut [BackendTrace], tracker: &EndpointHealthTracker, proxy: &ProxyId) {
+/// Adds the endpoint health that `proxy` has reported, if any, to backends.
+pub(crate) fn add_backend_health(
+    traces: &mut [BackendTrace],
+    tracker: &EndpointHealthTracker,
+    proxy: &ProxyId,
+) {
     if tracker.is_reporting(proxy) {
         for trace in traces {
             add_to_trace(trace, tracker, proxy);

@@ -1,12 +1,13 @@
 //! Aggregates unhealthy endpoints by service.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use torii_ir::Endpoint;
 use torii_mesh::{Index, Instance, ProxyId};
 use torii_proto::torii::status::v1::{Category, Problem, Severity};
+use torii_resource::gateway_api::BackendService;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Kind as _, ResourceKey, kinds};
 
@@ -14,8 +15,18 @@ use super::endpoint::UnhealthyReason;
 use super::tracker::UnhealthyEndpoint;
 use crate::engine::problems::problem;
 
-/// An instance of a service: the resource that has its address, and the port.
-type InstanceId = (ResourceKey, u32);
+/// An instance of a service: the resource that has its address, the address if that resource is a
+/// Kubernetes Service, which has many, and the port.
+type InstanceId = (ResourceKey, Option<IpAddr>, u32);
+
+fn instance_id(resource: ResourceKey, address: Option<IpAddr>, port: u32) -> InstanceId {
+    let address = address.filter(|_| is_kubernetes_service(&resource));
+    (resource, address, port)
+}
+
+fn is_kubernetes_service(resource: &ResourceKey) -> bool {
+    resource.kind.as_str() == BackendService::DESCRIPTOR.name
+}
 
 /// A service with at least one unhealthy endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +80,8 @@ fn find_instance(unhealthy: &UnhealthyEndpoint, index: &Index) -> Option<Instanc
     if key.service.starts_with("localhost:") {
         return index.application_instance(proxy, key.address.port().into());
     }
-    index.instance(mesh, service, key.address)
+    let of_service = index.service_instance(proxy, service, key.address);
+    of_service.or_else(|| index.instance(mesh, service, key.address))
 }
 
 /// An ingress or egress serves all meshes, so its cluster names include the mesh.
@@ -89,7 +101,11 @@ fn summarize_service(
     let (mut unhealthy, mut down_for_all) = (BTreeSet::new(), BTreeSet::new());
     let mut failing: BTreeMap<ProxyId, BTreeSet<InstanceId>> = BTreeMap::new();
     for (endpoint, instance) in all {
-        let id = (instance.resource.clone(), instance.port);
+        let id = instance_id(
+            instance.resource.clone(),
+            Some(endpoint.key.address.ip()),
+            instance.port,
+        );
         let instances = failing.entry(endpoint.proxy.clone()).or_default();
         if !endpoint.reason.is_outdated {
             instances.insert(id.clone());
@@ -142,7 +158,7 @@ impl DegradedService {
             let egress = ProxyId::egress(&resource.name);
             return self.proxies_without_endpoints().any(|id| *id == egress);
         }
-        let instance = (resource.key(), endpoint.port);
+        let instance = instance_id(resource.key(), endpoint.host.parse().ok(), endpoint.port);
         let reported = self.failing.get(proxy);
         self.down_for_all.contains(&instance)
             || reported.is_some_and(|failing| failing.contains(&instance))
@@ -167,6 +183,8 @@ impl DegradedService {
             "it has had no requests recently or since the last change, so it may work again"
         } else if unhealthy_reason.fails_requests() {
             "check the application's log, the Timeout, and that a TrafficPermission allows the proxy"
+        } else if is_kubernetes_service(resource) {
+            "check that the pod listens on the targetPort, that no NetworkPolicy blocks the gateway, and that any BackendTLSPolicy matches its certificate, because a failed handshake also counts"
         } else if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
             "check that the application is running and listens on that address, set serviceAddress if it listens on another one, or delete its Dataplane if it was removed permanently"
         } else if resource.kind.as_str() == kinds::ExternalService::DESCRIPTOR.name {

@@ -19,7 +19,7 @@ use torii_resource::format::universal;
 use super::parse_resource;
 use crate::proxies::attestation::MAX_TOKENS_PER_MESH;
 use crate::testing::{
-    TestZone, expired_token, forged_token, gateway, id, resource, service_token, token,
+    TestZone, expired_token, forged_token, gateway, id, resource, service_token, tags_token, token,
     zone_service_token,
 };
 
@@ -91,6 +91,26 @@ async fn apply_text(zone: &TestZone, text: &str) {
 
 fn stored(zone: &TestZone, name: &str) -> Option<Arc<Resource>> {
     zone.store.view().get(&id(name).key()).cloned()
+}
+
+#[tokio::test]
+async fn proxy_of_a_gateway_needs_a_token_for_that_gateway() {
+    const SERVICE: &str = "edge_shop_gateway";
+    let zone = TestZone::synced().await;
+    let mut dataplane: serde_json::Value = serde_json::from_str(&gateway("gw", SERVICE)).unwrap();
+    dataplane["networking"]["gateway"]["tags"]["torii.io/gateway"] = "shop/edge".into();
+    apply_text(&zone, &dataplane.to_string()).await;
+    let for_gateway = |name| tags_token([("kuma.io/service", SERVICE), ("torii.io/gateway", name)]);
+    for refused in [
+        token("gw"),
+        service_token(SERVICE),
+        for_gateway("bank/edge"),
+    ] {
+        let admitted = admit(&zone, &call("gw", Some(&refused), None)).await;
+        assert_eq!(admitted.err(), Some(Code::Unauthenticated));
+    }
+    let admitted = admit(&zone, &call("gw", Some(&for_gateway("shop/edge")), None)).await;
+    assert_eq!(admitted.err(), None);
 }
 
 /// Covers the token rules of control-plane-api §12.2.

@@ -230,7 +230,11 @@ impl ClusterCache {
 }
 
 /// Sets or removes an entry. An equal entry keeps its `Arc`.
-fn set<T: PartialEq>(map: &mut OrdMap<Arc<str>, Arc<T>>, name: &Arc<str>, value: Option<T>) {
+pub(crate) fn set<T: PartialEq>(
+    map: &mut OrdMap<Arc<str>, Arc<T>>,
+    name: &Arc<str>,
+    value: Option<T>,
+) {
     if map.get(name).map(|existing| &**existing) != value.as_ref() {
         match value {
             Some(value) => map.insert(name.clone(), Arc::new(value)),

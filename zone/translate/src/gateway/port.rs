@@ -73,6 +73,7 @@ impl Translator {
                 source: listener::source(gateway, group.listeners.first()?.1),
                 server_name: group.hostname.clone(),
                 tls,
+                client_validation: None,
                 traffic: self.update_traffic(context, group, &served, report)?,
                 timeouts: port
                     .is_http()

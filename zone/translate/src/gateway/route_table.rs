@@ -26,6 +26,7 @@ impl CachedRouteTable {
             table: Arc::new(ir::RouteTable {
                 tags_header: Arc::default(),
                 hosts: Vec::new(),
+                exact_hosts: None,
             }),
             hosts: BTreeMap::new(),
         }
@@ -72,6 +73,7 @@ impl CachedRouteTable {
                     .rev()
                     .map(CachedVirtualHost::ir)
                     .collect(),
+                exact_hosts: None,
             });
         }
     }
@@ -101,7 +103,7 @@ impl CachedRouteTable {
 }
 
 /// Sidecars parse `&key=value&` for each tag, sorted by key (gateway-xds §3.1).
-fn tags_header(view: &GatewayGroupView) -> String {
+pub(crate) fn tags_header(view: &GatewayGroupView) -> String {
     let mut header = String::new();
     for (key, value) in view.tags.iter() {
         // Writing to a string cannot fail.

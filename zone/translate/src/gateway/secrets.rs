@@ -38,11 +38,11 @@ pub(super) fn trust_bundles(
 /// Returns `secrets`, in which each one that is unchanged since `previous` keeps its `Arc`.
 pub(super) fn keep_unchanged(
     previous: &BTreeMap<SecretName, Arc<Secret>>,
-    secrets: BTreeMap<SecretName, Secret>,
+    secrets: BTreeMap<SecretName, Arc<Secret>>,
 ) -> BTreeMap<SecretName, Arc<Secret>> {
     let shared = secrets.into_iter().map(|(name, secret)| {
-        let unchanged = previous.get(&name).filter(|previous| ***previous == secret);
-        (name, unchanged.cloned().unwrap_or_else(|| Arc::new(secret)))
+        let unchanged = previous.get(&name).filter(|previous| **previous == secret);
+        (name, unchanged.cloned().unwrap_or(secret))
     });
     shared.collect()
 }

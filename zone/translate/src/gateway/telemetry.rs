@@ -28,7 +28,7 @@ pub(super) struct GatewayTelemetry {
     pub(super) backends: OtlpBackends,
     /// The policies that select any listener.
     matched: MatchedPolicies,
-    /// Whether each filter chain serves HTTP, and its policies, by the field of its source.
+    /// Whether each filter chain serves HTTP, and its policies, by [`ir::Chain::log_key`].
     chains: BTreeMap<String, (bool, MatchedPolicies)>,
 }
 
@@ -49,9 +49,12 @@ impl GatewayTelemetry {
                             || listener::source(&chain.source.resource, own) == chain.source)
                 });
                 let logs = own.flat_map(|own| own.policies.matched.of_kind::<MeshAccessLog>());
-                let logs = matched.filter(|policy| logs.clone().any(|log| log.key == policy.key));
+                let logs = matched.filter(|policy| match view.api {
+                    Some(_) => policy.kind == MeshAccessLog::DESCRIPTOR.name,
+                    None => logs.clone().any(|log| log.key == policy.key),
+                });
                 let is_http = matches!(chain.traffic, Traffic::Http { .. });
-                chains.insert(chain.source.field.to_string(), (is_http, logs));
+                chains.insert(chain.log_key(), (is_http, logs));
             }
         }
         Self {

@@ -83,32 +83,29 @@ impl BackendPosition {
                 Severity::Warning,
             ),
         };
-        let (category, cause) = match cause {
-            UnusableBackend::NoEndpoints(reason) => (Category::Endpoints, reason.to_string()),
-            UnusableBackend::Denied(decision) => {
-                if let Some(source) = &decision.source {
-                    let fix = match decision.by_rules {
-                        true => "allow the gateway",
-                        false => "add the gateway as a source",
-                    };
-                    let reason = format!(
-                        "denies a gateway that routes to service '{service}': {fix}, or remove the route"
-                    );
-                    let policy = DiagnosticLocation {
-                        resource: &source.resource.key(),
-                        ..location
-                    };
-                    // Denying a gateway may be the purpose of a MeshTrafficPermission.
-                    let severity = if decision.by_rules {
-                        Severity::Warning
-                    } else {
-                        severity
-                    };
-                    report.note_as(severity, policy, &*source.field, reason);
-                }
-                (Category::Configuration, denial_cause(decision))
-            }
-        };
+        if let UnusableBackend::Denied(decision) = cause
+            && let Some(source) = &decision.source
+        {
+            let fix = match decision.by_rules {
+                true => "allow the gateway",
+                false => "add the gateway as a source",
+            };
+            let reason = format!(
+                "denies a gateway that routes to service '{service}': {fix}, or remove the route"
+            );
+            let policy = DiagnosticLocation {
+                resource: &source.resource.key(),
+                ..location
+            };
+            // Denying a gateway may be the purpose of a MeshTrafficPermission.
+            let severity = if decision.by_rules {
+                Severity::Warning
+            } else {
+                severity
+            };
+            report.note_as(severity, policy, &*source.field, reason);
+        }
+        let (category, cause) = cause.cause();
         let reason = format!("service '{service}': {cause}; {outcome}");
         let field = match self {
             Self::Http(..) | Self::Mirror(..) | Self::Tcp(..) => self.field() + ".destination",
@@ -136,6 +133,14 @@ pub(crate) enum UnusableBackend {
 }
 
 impl UnusableBackend {
+    /// Returns the category of the problem, and its cause and fix.
+    pub(crate) fn cause(&self) -> (Category, String) {
+        match self {
+            Self::NoEndpoints(reason) => (Category::Endpoints, reason.to_string()),
+            Self::Denied(decision) => (Category::Configuration, denial_cause(decision)),
+        }
+    }
+
     /// Returns whether the backend's proxy answers requests with 403.
     fn is_forbidden(&self) -> bool {
         matches!(self, Self::Denied(decision) if decision.by_rules)
@@ -203,6 +208,7 @@ pub(crate) fn merge(backends: impl Iterator<Item = (Source, Target, u32)>) -> Ve
             source,
             target,
             weight: 0,
+            edits: None,
         });
         backend.weight = backend.weight.saturating_add(weight);
     }

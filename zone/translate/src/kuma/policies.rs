@@ -138,16 +138,15 @@ fn valid<T>(
 /// Returns every valid RateLimit that selects a listener of the gateway, oldest first, followed by
 /// the MeshRateLimits. Each name occurs once.
 pub(crate) fn rate_limits(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
-    let listeners = view.listeners.iter();
-    let candidates = listeners.flat_map(|listener| listener.policies.of_kind::<RateLimit>());
+    let listeners = view.listeners.iter().map(|listener| &listener.policies);
+    let all = listeners.chain(view.api.iter().map(|api| &api.policies));
+    let candidates = all.clone().flat_map(|own| own.of_kind::<RateLimit>());
     let by_age: BTreeMap<_, _> = candidates
         .map(|candidate| candidate.policy)
         .map(|policy| ((policy.created, &policy.key.name), policy))
         .collect();
     let policies = by_age.into_values();
-    let listeners = view.listeners.iter();
-    let merged =
-        listeners.flat_map(|listener| security::rate_limit::candidates(&listener.policies.matched));
+    let merged = all.flat_map(|own| security::rate_limit::candidates(&own.matched));
     let mut names = BTreeSet::new();
     policies
         .filter_map(|policy| rate_limit::translate(policy).ok()?)

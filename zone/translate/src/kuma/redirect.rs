@@ -81,6 +81,10 @@ pub(crate) fn is_loop(route: &ir::Route, domain: &str, (secure, port): (bool, u3
     let keeps_port = match route.tie_break {
         TieBreak::Age(_) => RedirectPort::FromRequest,
         TieBreak::Policy { .. } => RedirectPort::Number(port),
+        TieBreak::GatewayApi(_) if port == if secure { 443 } else { 80 } => {
+            RedirectPort::SchemeDefault
+        }
+        TieBreak::GatewayApi(_) => RedirectPort::Number(port),
     };
     route.matcher.headers.is_empty()
         && is_kept(&redirect.scheme, listener_scheme(secure))

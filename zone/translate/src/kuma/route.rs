@@ -136,6 +136,8 @@ pub(crate) fn translate<'a>(
                     mirrors: mirror.into_iter().collect(),
                     host,
                     traffic: traffic.clone(),
+                    cors: None,
+                    grpc: false,
                 })
             }
         };

@@ -58,6 +58,8 @@ pub(crate) fn translate<'a>(
             mirrors: mirror.into_iter().collect(),
             host: filters.host.clone(),
             traffic: traffic.clone(),
+            cors: None,
+            grpc: false,
         })
     };
     let rule = Arc::new(ir::Rule {

@@ -93,7 +93,12 @@ pub fn translate_for_pod(
     })
 }
 
-fn with_policies(view: &UpstreamView, spec: ClusterSpec<'_>, upstream: Upstream) -> ir::Cluster {
+/// Builds a cluster with the timeouts, limits, health check and load balancer of its policies.
+pub(crate) fn with_policies(
+    view: &UpstreamView,
+    spec: ClusterSpec<'_>,
+    upstream: Upstream,
+) -> ir::Cluster {
     let ClusterSpec {
         destination,
         info,
@@ -139,7 +144,8 @@ fn with_policies(view: &UpstreamView, spec: ClusterSpec<'_>, upstream: Upstream)
     cluster
 }
 
-fn mesh_upstream(
+/// Returns how to connect to the proxies of a destination, or reports why that is impossible.
+pub(crate) fn mesh_upstream(
     view: &UpstreamView,
     spec: ClusterSpec<'_>,
     report: &mut Diagnostics,

@@ -49,6 +49,9 @@ pub(crate) const SERVICES: &[(&str, ServerPort)] = &[
     (LRS, ServerPort::Xds),
     (HDS, ServerPort::Xds),
     (PROXY_ADMIN, ServerPort::Xds),
+    (PROXY_TRAFFIC, ServerPort::Xds),
+    ("torii.traffic.v1.ZoneTraffic", ServerPort::Kds),
+    ("torii.traffic.v1.TrafficPeer", ServerPort::Peers),
 ];
 
 /// Services that Envoy defines.
@@ -58,6 +61,8 @@ pub(crate) const HDS: &str = "envoy.service.health.v3.HealthDiscoveryService";
 
 /// The service on which agents offer the Envoy admin API.
 pub(crate) const PROXY_ADMIN: &str = "torii.status.v1.ProxyAdmin";
+/// The service on which agents report their traffic.
+pub(crate) const PROXY_TRAFFIC: &str = "torii.traffic.v1.ProxyTraffic";
 
 /// Routes outside the REST API: the bootstrap, which authenticates proxies, and the public
 /// diagnostics routes.
@@ -400,8 +405,32 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Both,
         Method::GET,
+        "/torii/traffic",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/traffic/watch",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
         "/torii/status",
         Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/gateway-api/status",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Zone,
+        Method::PUT,
+        "/torii/gateway-api/deployments",
+        Action::WriteResource(Access::Open),
     ),
     (
         ServedBy::Global,
@@ -528,6 +557,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         Method::POST,
         "/torii/standby",
         Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/proxies/{mesh}/{name}/routes",
+        Action::ReadProxyConfig,
     ),
     (
         ServedBy::Both,

@@ -14,10 +14,11 @@ use torii_proto::envoy::service::health::v3::{
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 use torii_proto::torii::status::v1::AdminResponse;
 use torii_proto::torii::status::v1::admin_response::Content;
+use torii_proto::torii::traffic::v1::ProxyTrafficReport;
 
 use super::callers::{Caller, PROXY};
 use super::endpoints::{
-    HDS, LRS, PROXY_ADMIN, ROUTES, SERVICES, ServerPort, Transport, kind_routes,
+    HDS, LRS, PROXY_ADMIN, PROXY_TRAFFIC, ROUTES, SERVICES, ServerPort, Transport, kind_routes,
 };
 use super::expectations::{Outcome, expected_outcome};
 
@@ -191,6 +192,13 @@ pub(super) fn first_message(path: &str, name: &str) -> Vec<u8> {
     if path.starts_with(&format!("/{PROXY_ADMIN}/")) {
         let content = node.map(|node| Content::Node(node.encode_to_vec()));
         return AdminResponse { content }.encode_to_vec();
+    }
+    if path.starts_with(&format!("/{PROXY_TRAFFIC}/")) {
+        let first = ProxyTrafficReport {
+            node: node.iter().flat_map(Node::encode_to_vec).collect(),
+            ..ProxyTrafficReport::default()
+        };
+        return first.encode_to_vec();
     }
     if path.starts_with(&format!("/{HDS}/")) {
         let first = HealthCheckRequest {

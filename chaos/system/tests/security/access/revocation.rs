@@ -7,7 +7,7 @@ use torii_local::Playground;
 
 use super::Ports;
 use super::callers::{PROXY, ZONE};
-use super::endpoints::{ADS, HDS, LRS, PROXY_ADMIN, ServerPort, Transport};
+use super::endpoints::{ADS, HDS, LRS, PROXY_ADMIN, PROXY_TRAFFIC, ServerPort, Transport};
 use super::requests::first_message;
 use torii_system_tests::raw_client::{Port, full_body, grpc_frame, unfinished_body};
 use torii_system_tests::support::{DEADLINE, without_envoy};
@@ -96,6 +96,11 @@ async fn long_lived_streams_close_when_token_is_revoked() {
             &global_token,
         ),
         (
+            ServerPort::Global(Transport::Secure),
+            "/torii/traffic/watch",
+            &global_token,
+        ),
+        (
             ServerPort::Zone(Transport::Secure),
             "/torii/watch",
             &zone_user_token,
@@ -114,6 +119,7 @@ async fn long_lived_streams_close_when_token_is_revoked() {
         (LRS, "StreamLoadStats"),
         (HDS, "StreamHealthCheck"),
         (PROXY_ADMIN, "StreamAdminRequests"),
+        (PROXY_TRAFFIC, "ReportProxyTraffic"),
     ] {
         let path = format!("/{service}/{method}");
         let first = first_message(&path, PROXY);
@@ -124,6 +130,7 @@ async fn long_lived_streams_close_when_token_is_revoked() {
         "kuma.mesh.v1alpha1.KDSSyncService/ZoneToGlobalSync",
         "torii.status.v1.ZoneStatus/Report",
         "torii.status.v1.ZoneStatus/StreamQueries",
+        "torii.traffic.v1.ZoneTraffic/ReportZoneTraffic",
     ] {
         let path = format!("/{method}");
         streams

@@ -123,3 +123,12 @@ fn last_reconcile_error_is_reported() {
         "the Service should be applied again"
     );
 }
+
+#[test]
+fn instance_cannot_claim_the_tag_of_a_gateway() {
+    let tags = json!({ "kuma.io/service": "edge-gateway", "torii.io/gateway": "bank/edge" });
+    let instance = super::instance(json!({ "tags": tags }), json!({}));
+    assert!(instance.validate().unwrap_err().contains("reserved"));
+    let desired = desired_for(&instance, &ObservedInstance::default());
+    assert!(desired.token.is_none() && desired.deployment.is_none());
+}

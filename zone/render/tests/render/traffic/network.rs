@@ -84,6 +84,11 @@ impl Network {
         index
     }
 
+    /// Returns the network's CA certificate.
+    pub(super) fn ca(&self) -> &rcgen::Certificate {
+        self.ca.as_ref()
+    }
+
     /// Returns a certificate of the network's CA and its key.
     pub(super) fn issue(&self, names: Vec<SanType>) -> (rcgen::Certificate, KeyPair) {
         let mut params = CertificateParams::default();
@@ -105,6 +110,11 @@ impl Network {
         let (certificate, key) = self.issue(uris.into());
         let mut config = bootstrap(&rendered.resources);
         for secret in config["staticResources"]["secrets"].as_array_mut().unwrap() {
+            // The secrets of Gateway API objects are real.
+            let (kind, _) = secret["name"].as_str().unwrap().split_once(':').unwrap();
+            if matches!(kind, "cert" | "client_ca" | "backend_ca") {
+                continue;
+            }
             if secret.get("validationContext").is_some() {
                 secret["validationContext"] = json!({"trustedCa": {"inlineString": self.ca.pem()}});
             } else {

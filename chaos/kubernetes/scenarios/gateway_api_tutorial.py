@@ -1,0 +1,18 @@
+"""The commands of the Gateway API quickstart work as printed."""
+
+from chart import code_blocks
+from gateway_api import download
+from registry import PUBLIC
+
+PAGE = "docs/tutorials/gateway-api.md"
+
+
+def run(cluster):
+    crds, chart, *blocks = code_blocks(PAGE, "sh")
+    # The group's fixture has done the same, with the CRDs from the Go module because the cluster has no network.
+    version = download("crds").parents[2].name.partition("@")[2]
+    assert f"/{version}/standard-install.yaml" in crds and "helm install torii" in chart, (crds, chart)
+    script = f"REGISTRY={PUBLIC}/test\n{''.join(blocks)}"
+    output = cluster.run_command(["bash", "-euxc", script]).stdout
+    (response,) = code_blocks(PAGE, "text")
+    assert response.strip() in output.splitlines(), output

@@ -1,0 +1,64 @@
+//! What the demo does while it runs: it sends a little traffic, and restarts killed processes.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use futures::future::{join_all, select_all};
+use tokio::time::sleep;
+use torii_local::{Playground, PlaygroundError, PlaygroundZone, Server};
+
+use crate::output::error::print_stderr;
+
+/// How long a killed process stays down.
+pub(super) const RESTART_DELAY: Duration = Duration::from_secs(15);
+/// One in this many requests has a host that no route matches.
+const UNROUTED_EVERY: u32 = 25;
+
+/// Sends 3 to 9 requests per second to each gateway.
+pub(super) async fn send_traffic(playground: &Playground) -> Infallible {
+    let started = Instant::now();
+    let send = async |zone: &PlaygroundZone| {
+        let url = playground.layout().gateway_url(zone.index);
+        for number in (0..UNROUTED_EVERY).cycle() {
+            let host = if number == 0 {
+                "unknown.example.com"
+            } else {
+                "foo.example.com"
+            };
+            // Failures are expected while the user has broken something.
+            let _ = playground.probe().get(&url, Some(host)).await;
+            let phase = started.elapsed().as_secs_f64() / 15.0 + zone.index as f64;
+            sleep(Duration::from_secs_f64(1.0 / (6.0 + 3.0 * phase.sin()))).await;
+        }
+    };
+    join_all(playground.zones().iter().map(send)).await;
+    std::future::pending().await
+}
+
+/// Restarts the processes that are killed. Returns when one exits in any other way.
+pub(super) async fn supervise(playground: &Playground) -> PlaygroundError {
+    let servers = playground
+        .servers()
+        .map(|server| Box::pin(restart_when_killed(server)));
+    select_all(servers).await.0
+}
+
+async fn restart_when_killed(server: &Server) -> PlaygroundError {
+    loop {
+        match server.check().await {
+            Ok(()) => sleep(Duration::from_secs(1)).await,
+            Err(PlaygroundError::Exited { status, .. }) if status.contains("SIGKILL") => {
+                let (name, delay) = (server.name(), RESTART_DELAY.as_secs());
+                print_stderr(&format!("{name} was killed; restarting it in {delay} s"));
+                server.kill9().await;
+                sleep(RESTART_DELAY).await;
+                if let Err(error) = server.start().await {
+                    return error;
+                }
+                let id = server.id().await.unwrap_or_default();
+                print_stderr(&format!("{name} is running again as process {id}"));
+            }
+            Err(error) => return error,
+        }
+    }
+}

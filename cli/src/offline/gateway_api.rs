@@ -1,0 +1,85 @@
+//! Stands in for `torii-kube`, so that a Gateway can be evaluated from its own manifests.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_mesh::ProxyId;
+use torii_proto::kuma::mesh::v1alpha1::{self as kuma, dataplane};
+use torii_resource::gateway_api::{
+    self, BackendService, GATEWAY_TAG, GLOBAL_CLASS, Gateway, NamespacedName, SourceMeta, label,
+    service_name,
+};
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::Dataplane;
+use torii_resource::labels::ORIGIN_GLOBAL;
+use torii_resource::meta::label as common;
+use torii_resource::{Kind as _, Resource};
+
+/// The address of a generated proxy, from a range for documentation (RFC 5737).
+const ADDRESS: &str = "192.0.2.1";
+
+/// Adds a proxy for each Gateway that has none, and the labels that the objects would have in a zone.
+pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
+    let is_global = resources.iter().any(|resource| {
+        resource.key.kind.as_str() == Gateway::DESCRIPTOR.name
+            && Gateway::decode(&resource.spec).is_ok_and(|it| it.gateway_class_name == GLOBAL_CLASS)
+    });
+    let objects = resources.iter_mut();
+    for object in objects.filter(|it| gateway_api::is_kind(it.key.kind.as_str())) {
+        let is_service = object.key.kind.as_str() == BackendService::DESCRIPTOR.name;
+        let labels = &mut Arc::make_mut(object).labels;
+        // An object that has yet to be created is newer than those exported from a cluster.
+        if !labels.contains_key(label::CREATED) {
+            labels.insert(label::CREATED, i64::MAX.to_string());
+        }
+        if is_global && !is_service && !labels.contains_key(common::ORIGIN) {
+            labels.insert(common::ORIGIN, ORIGIN_GLOBAL);
+        }
+    }
+    let served = proxies(resources);
+    let gateways = resources.iter();
+    let gateways = gateways.filter(|it| it.key.kind.as_str() == Gateway::DESCRIPTOR.name);
+    let generated = gateways.filter_map(|gateway| {
+        let name = SourceMeta::of(gateway).name;
+        let mesh = gateway.label(common::MESH).unwrap_or("default");
+        (!served.contains_key(&name)).then(|| Arc::new(proxy(&name, mesh, zone)))
+    });
+    let generated: Vec<_> = generated.collect();
+    resources.extend(generated);
+}
+
+/// Returns one proxy for each Gateway that a Dataplane names in its tags.
+pub(super) fn proxies(resources: &[Arc<Resource>]) -> BTreeMap<NamespacedName, ProxyId> {
+    let dataplanes = resources.iter();
+    let dataplanes = dataplanes.filter(|it| it.key.kind.as_str() == Dataplane::DESCRIPTOR.name);
+    let tagged = dataplanes.filter_map(|resource| {
+        let gateway = resource.decode::<Dataplane>().ok()?.networking?.gateway?;
+        let id = ProxyId {
+            mesh: resource.key.mesh.clone(),
+            name: resource.key.name.clone(),
+        };
+        Some((NamespacedName::parse(gateway.tags.get(GATEWAY_TAG)?)?, id))
+    });
+    tagged.collect()
+}
+
+fn proxy(gateway: &NamespacedName, mesh: &str, zone: Option<&str>) -> Resource {
+    let tags = [
+        ("kuma.io/service", service_name(gateway)),
+        (GATEWAY_TAG, gateway.to_string()),
+    ];
+    let tags = (tags.into_iter()).chain(zone.map(|zone| (common::ZONE, zone.to_owned())));
+    let networking = dataplane::Networking {
+        address: ADDRESS.to_owned(),
+        gateway: Some(dataplane::networking::Gateway {
+            tags: tags.map(|(key, value)| (key.to_owned(), value)).collect(),
+            r#type: dataplane::networking::gateway::GatewayType::Builtin.into(),
+        }),
+        ..Default::default()
+    };
+    let spec = kuma::Dataplane {
+        networking: Some(networking),
+        ..Default::default()
+    };
+    Resource::new::<Dataplane>(mesh, &gateway.resource_name(), &spec)
+}

@@ -1,0 +1,354 @@
+//! Security of the web console. `make test-console` tests its pages in a browser.
+
+use http::StatusCode;
+use reqwest::{Client, RequestBuilder, Response};
+use torii_local::{Playground, PlaygroundOptions};
+use torii_resource::http_path::encode_segment;
+
+use crate::{DEADLINE, without_envoy};
+
+const ROUTE: &str = "?kind=MeshGatewayRoute&mesh=default&name=edge-gateway-route";
+
+/// A client that behaves like a browser.
+struct Browser {
+    client: Client,
+    origin: String,
+    cookie: String,
+    csrf: String,
+}
+
+impl Browser {
+    fn new(address: std::net::Ipv4Addr) -> Self {
+        let client = Client::builder().no_proxy().timeout(DEADLINE);
+        let client = client.redirect(reqwest::redirect::Policy::none());
+        // The plaintext port needs no roots, and the host may have none.
+        Self {
+            client: client.tls_certs_only([]).build().unwrap(),
+            origin: format!("http://{address}:5681"),
+            cookie: String::new(),
+            csrf: String::new(),
+        }
+    }
+
+    /// Logs in to the first global node with a new token.
+    async fn logged_in(playground: &Playground, name: &str, group: &str) -> Self {
+        let generate = ["generate", "user-token", "--name", name, "--group", group];
+        let token = playground.torii(&generate, "").await.unwrap();
+        let mut browser = Self::new(playground.layout().node_address(0));
+        browser.log_in(("token", token.trim())).await;
+        assert!(!browser.cookie.contains(token.trim()));
+        browser
+    }
+
+    async fn log_in(&mut self, credential: (&str, &str)) {
+        let response = self.post("/gui/login", &[credential]).send().await.unwrap();
+        assert_eq!(response.status(), StatusCode::SEE_OTHER);
+        let cookie = response.headers()["set-cookie"].to_str().unwrap();
+        for attribute in ["HttpOnly", "Secure", "SameSite=Strict"] {
+            assert!(cookie.contains(attribute), "{attribute}");
+        }
+        cookie
+            .split(';')
+            .next()
+            .unwrap()
+            .clone_into(&mut self.cookie);
+        let page = self.page("/gui").await;
+        let (_, rest) = page.split_once("name=\"csrf\" value=\"").unwrap();
+        rest.split('"').next().unwrap().clone_into(&mut self.csrf);
+    }
+
+    fn get(&self, path: &str) -> RequestBuilder {
+        self.client
+            .get(format!("{}{path}", self.origin))
+            .header("cookie", &self.cookie)
+    }
+
+    fn events(&self, path: &str) -> RequestBuilder {
+        self.get(path).header("accept", "text/event-stream")
+    }
+
+    fn post(&self, path: &str, fields: &[(&str, &str)]) -> RequestBuilder {
+        let fields = fields.iter().copied().chain([("csrf", &*self.csrf)]);
+        let fields = fields.map(|(name, value)| format!("{name}={}", encode_segment(value)));
+        let request = self.client.post(format!("{}{path}", self.origin));
+        request
+            .header("cookie", &self.cookie)
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(Vec::from_iter(fields).join("&"))
+    }
+
+    async fn page(&self, path: &str) -> String {
+        let response = self.get(path).send().await.unwrap();
+        let policy = response.headers()["content-security-policy"]
+            .to_str()
+            .unwrap();
+        assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"));
+        let (status, text) = (response.status(), response.text().await.unwrap());
+        assert_eq!(status, StatusCode::OK, "{path}: {text}");
+        text
+    }
+}
+
+async fn status(request: RequestBuilder) -> StatusCode {
+    request.send().await.unwrap().status()
+}
+
+async fn start() -> Playground {
+    let playground = Playground::start(PlaygroundOptions {
+        global_arguments: vec!["--http".to_owned()],
+        zone_arguments: vec!["--http".to_owned()],
+        ..without_envoy().nodes(1).zones(&["east"])
+    });
+    let playground = playground.await.unwrap();
+    let resources = [torii_local::gateway(), torii_local::route()];
+    playground.apply(&resources.join("---\n")).await.unwrap();
+    playground
+}
+
+async fn revision(playground: &Playground) -> u64 {
+    playground.status().await.unwrap().revision
+}
+
+/// Reads an event stream until it has sent `text`.
+async fn read_until(stream: &mut Response, text: &str) {
+    let mut received = Vec::new();
+    while !String::from_utf8_lossy(&received).contains(text) {
+        received.extend(stream.chunk().await.unwrap().expect(text));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_and_streams_need_session_and_link_works_once() {
+    let playground = start().await;
+    // The source lists the pages, so that a new one cannot be left out.
+    let source = include_str!("../../../common/console/src/pages.rs");
+    let paths = Vec::from_iter(source.split('"').filter(|text| text.starts_with("/gui")));
+    assert!(paths.len() > 10);
+    let layout = playground.layout();
+    let console = ["console", "--no-browser"];
+    for (address, link) in [
+        (layout.node_address(0), playground.torii(&console, "").await),
+        (
+            layout.zone_address(0),
+            playground.torii_in("east", &console, "").await,
+        ),
+    ] {
+        let mut browser = Browser::new(address);
+        for cookie in ["", "torii-global=guess; torii-zone-east=guess"] {
+            cookie.clone_into(&mut browser.cookie);
+            for path in &paths {
+                let response = browser.get(path).send().await.unwrap();
+                assert!(
+                    response.headers()["location"]
+                        .to_str()
+                        .unwrap()
+                        .starts_with("/gui/login")
+                );
+                assert_eq!(response.text().await.unwrap(), "", "{path}");
+                assert_eq!(
+                    status(browser.events(path)).await,
+                    StatusCode::UNAUTHORIZED,
+                    "{path}"
+                );
+                assert_eq!(
+                    status(browser.post(path, &[])).await,
+                    StatusCode::UNAUTHORIZED,
+                    "{path}"
+                );
+            }
+        }
+        assert_eq!(
+            status(browser.post("/gui/links", &[])).await,
+            StatusCode::UNAUTHORIZED
+        );
+        let guess = browser.post("/gui/login", &[("token", "guess")]);
+        assert_eq!(status(guess).await, StatusCode::UNAUTHORIZED);
+
+        let link = link.unwrap();
+        let code = ("code", link.trim().split_once('#').unwrap().1);
+        browser.log_in(code).await;
+        assert_eq!(
+            status(browser.post("/gui/login", &[code])).await,
+            StatusCode::UNAUTHORIZED
+        );
+        // A session is valid neither for the REST API nor for new links.
+        assert_eq!(
+            status(browser.get("/meshes")).await,
+            StatusCode::UNAUTHORIZED
+        );
+        assert_eq!(
+            status(browser.post("/gui/links", &[])).await,
+            StatusCode::UNAUTHORIZED
+        );
+        assert_eq!(
+            status(browser.post("/gui/logout", &[])).await,
+            StatusCode::SEE_OTHER
+        );
+        assert_eq!(
+            status(browser.events("/gui")).await,
+            StatusCode::UNAUTHORIZED
+        );
+    }
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_need_admin_csrf_token_and_same_origin() {
+    let playground = start().await;
+    let client = playground.client().unwrap();
+    let changed = client.apply(torii_local::route_with_header("x-change", "one"), |_, _| {
+        String::new()
+    });
+    let changed = changed.await.unwrap().revision;
+    let reader = Browser::logged_in(&playground, "jo", "readers").await;
+    let mut admin = Browser::logged_in(&playground, "kim", "mesh-system:admin").await;
+    let text = torii_local::route_with_header("x-change", "two");
+    let fields = [("text", &*text), ("etag", "*"), ("action", "apply")];
+    let writes = [
+        format!("/gui/undo?number={changed}"),
+        format!("/gui/edit{ROUTE}"),
+        format!("/gui/resource/delete{ROUTE}"),
+    ];
+    for path in &writes {
+        assert_eq!(
+            status(reader.post(path, &fields)).await,
+            StatusCode::FORBIDDEN,
+            "{path}"
+        );
+        for (name, value) in [
+            ("sec-fetch-site", "cross-site"),
+            ("sec-fetch-site", "same-site"),
+            ("origin", "https://example.com"),
+            ("origin", "null"),
+        ] {
+            for request in [
+                admin.post(path, &fields),
+                admin.events("/gui"),
+                admin.post("/gui/login", &[]),
+            ] {
+                assert_eq!(
+                    status(request.header(name, value)).await,
+                    StatusCode::FORBIDDEN,
+                    "{path} {value}"
+                );
+            }
+        }
+        for wrong in [String::new(), reader.csrf.clone()] {
+            let right = std::mem::replace(&mut admin.csrf, wrong);
+            assert_eq!(
+                status(admin.post(path, &fields)).await,
+                StatusCode::FORBIDDEN,
+                "{path}"
+            );
+            admin.csrf = right;
+        }
+    }
+    assert!(
+        reader
+            .page(&format!("/gui/resource{ROUTE}"))
+            .await
+            .contains(": one")
+    );
+    // The same requests succeed when nothing is wrong with them.
+    for path in &writes {
+        assert_eq!(
+            status(admin.post(path, &fields)).await,
+            StatusCode::SEE_OTHER,
+            "{path}"
+        );
+    }
+    let audit = playground
+        .torii(&["audit", "-o", "json"], "")
+        .await
+        .unwrap();
+    assert_eq!(
+        audit.matches("\"user kim\"").count(),
+        writes.len(),
+        "{audit}"
+    );
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn admin_sees_no_secret_and_markup_as_text() {
+    // `hunter2!!` in base64.
+    const SECRET: &str = "aHVudGVyMiEh";
+    const MARKUP: &str = "<script>alert(1)</script>";
+    let playground = start().await;
+    let admin = Browser::logged_in(&playground, MARKUP, "mesh-system:admin").await;
+    let resources = format!(
+        "{{type: Secret, mesh: default, name: key, data: {SECRET}}}\n---\n{}",
+        torii_local::route_with_header("x-note", MARKUP)
+    );
+    playground.apply(&resources).await.unwrap();
+    let get = [
+        "get",
+        "globalsecret",
+        "user-token-signing-key-1",
+        "-o",
+        "json",
+    ];
+    let signing_key: serde_json::Value =
+        serde_json::from_str(&playground.torii(&get, "").await.unwrap()).unwrap();
+    let signing_key = &signing_key["data"].as_str().unwrap()[100..140];
+
+    let secret = "?kind=Secret&mesh=default&name=key";
+    let mut paths = vec![
+        format!("/gui/resource{secret}"),
+        format!("/gui/resource{secret}&view=kubernetes"),
+        format!("/gui/resource/delete{secret}"),
+        format!("/gui/edit{secret}"),
+        format!("/gui/resource{ROUTE}"),
+        format!("/gui/edit{ROUTE}"),
+        format!("/gui/zone?name={}", encode_segment(MARKUP)),
+        format!("/gui/resources?kind=Secret&q={}", encode_segment(MARKUP)),
+        "/gui/resources?kind=GlobalSecret".to_owned(),
+        "/gui/resource?kind=GlobalSecret&name=user-token-signing-key-1".to_owned(),
+        "/gui/history?by=all".to_owned(),
+    ];
+    for number in 1..=revision(&playground).await {
+        paths.extend(["revision", "undo"].map(|page| format!("/gui/{page}?number={number}")));
+    }
+    for path in paths {
+        let page = admin.get(&path).send().await.unwrap().text().await.unwrap();
+        for hidden in [SECRET, signing_key, MARKUP] {
+            assert!(!page.contains(hidden), "{path}: {page}");
+        }
+    }
+    assert!(
+        admin
+            .page(&format!("/gui/resource{secret}"))
+            .await
+            .contains("&lt;masked&gt;")
+    );
+    let route = admin.page(&format!("/gui/resource{ROUTE}")).await;
+    // The header value, and the user name as text and as a tooltip.
+    assert_eq!(route.matches("&lt;script&gt;").count(), 3, "{route}");
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stream_follows_writes_until_token_is_revoked() {
+    let playground = start().await;
+    let reader = Browser::logged_in(&playground, "jo", "readers").await;
+    let mut stream = reader
+        .events(&format!("/gui/resource{ROUTE}"))
+        .send()
+        .await
+        .unwrap();
+    read_until(&mut stream, "event: page").await;
+    playground
+        .apply(&torii_local::route_with_header("x-live", "one"))
+        .await
+        .unwrap();
+    read_until(&mut stream, "x-live").await;
+
+    playground
+        .torii(&["tokens", "revoke", "--name", "jo"], "")
+        .await
+        .unwrap();
+    read_until(&mut stream, "event: ended").await;
+    assert_eq!(stream.chunk().await.unwrap(), None);
+    assert_eq!(status(reader.get("/gui")).await, StatusCode::SEE_OTHER);
+    playground.stop().await;
+}

@@ -1,0 +1,169 @@
+//! A real Prometheus scrapes the demo, and evaluates the shipped dashboard and alerts.
+
+use std::fs::{self, File};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
+use torii_local::{Playground, wait_until};
+
+use super::RATE_LIMIT;
+use crate::with_envoy;
+
+const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy");
+/// Time for a condition. An error ratio may have to outweigh five minutes of earlier traffic.
+const TIMEOUT: Duration = Duration::from_secs(360);
+
+/// Makes Envoy reject a cluster.
+const REJECTED_TEMPLATE: &str = "
+type: ProxyTemplate
+mesh: default
+name: rejected
+selectors: [{match: {kuma.io/service: edge-gateway}}]
+conf:
+  imports: [gateway-proxy]
+  modifications:
+    - cluster:
+        operation: add
+        value: |
+          {name: rejected, type: STATIC, loadAssignment: {clusterName: rejected, endpoints: [{lbEndpoints: [
+            {endpoint: {address: {socketAddress: {address: not-an-address, portValue: 80}}}}]}]}}
+";
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "run by `make test-telemetry`"]
+async fn dashboard_queries_return_data_and_alerts_fire() {
+    let playground = Playground::start(with_envoy()).await.unwrap();
+    let _prometheus = start_prometheus(&playground);
+    let load = async {
+        loop {
+            for (zone, index) in [("east", 0), ("west", 1)] {
+                let _ = playground.request(zone, "/").await;
+                let url = playground.layout().gateway_url(index);
+                let _ = playground.probe().get(&url, Some("unknown.test")).await;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::select! {
+        () = load => {}
+        () = Box::pin(check(&playground)) => {}
+    }
+    playground.stop().await;
+}
+
+async fn check(playground: &Playground) {
+    wait_for_data(playground, "count(up == 1) == 5").await;
+    let dashboard = fs::read_to_string(format!("{DEPLOY}/grafana/torii.json")).unwrap();
+    let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
+    // The panels about changes show data only after a change, and one after a rejected change.
+    let changed = torii_local::route_with_header("x-change", "1");
+    playground.apply_and_wait(&changed).await.unwrap();
+    for alert in [
+        "ToriiGatewayErrors",
+        "ToriiRouteFailing",
+        "ToriiConfigRejected",
+    ] {
+        let firing = query(playground, &format!("ALERTS{{alertname='{alert}'}}")).await;
+        assert_eq!(firing, Ok(Vec::new()), "{alert} fires without a cause");
+    }
+    playground.apply(REJECTED_TEMPLATE).await.unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    for target in panels.flat_map(|panel| panel["targets"].as_array().unwrap()) {
+        let expression = target["expr"].as_str().unwrap();
+        let expression = expression.replace("$__rate_interval", "10m");
+        wait_for_data(playground, &expression.replace("$gateway", ".*")).await;
+    }
+
+    wait_for_alert(playground, "ToriiConfigRejected").await;
+    wait_for_alert(playground, "ToriiGatewayNoRoute").await;
+    let delete = ["delete", "proxytemplate", "rejected"];
+    playground.torii(&delete, "").await.unwrap();
+    for zone in playground.zones() {
+        zone.app.as_ref().unwrap().kill9().await;
+    }
+    for alert in ["ToriiGatewayErrors", "ToriiRouteFailing", "ToriiOutage"] {
+        wait_for_alert(playground, alert).await;
+    }
+    playground.apply(RATE_LIMIT).await.unwrap();
+    wait_for_alert(playground, "ToriiGatewayRateLimited").await;
+    playground.gateway("west").unwrap().kill9().await;
+    wait_for_alert(playground, "ToriiProxyDisconnected").await;
+    for node in playground.globals() {
+        node.kill9().await;
+    }
+    wait_for_alert(playground, "ToriiZoneDisconnected").await;
+
+    let rules = get(playground, "rules").await.unwrap();
+    for rule in rules["groups"][0]["rules"].as_array().unwrap() {
+        assert_eq!(rule["health"], "ok", "{rule}");
+    }
+}
+
+/// Starts Prometheus with the shipped rules, without their `for` delays of several minutes.
+fn start_prometheus(playground: &Playground) -> Child {
+    let layout = playground.layout();
+    let rules = fs::read_to_string(format!("{DEPLOY}/alerts/torii.yaml")).unwrap();
+    let rules = rules
+        .lines()
+        .filter(|line| !line.trim().starts_with("for: "));
+    let rule_file = layout.file("rules.yaml");
+    fs::write(&rule_file, Vec::from_iter(rules).join("\n")).unwrap();
+    let nodes = (0..3).map(|node| layout.node_address(node));
+    let targets = nodes.chain((0..2).map(|zone| layout.zone_address(zone)));
+    let targets = Vec::from_iter(targets.map(|address| format!("{address}:5680")));
+    let config = json!({
+        "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
+        "rule_files": [rule_file],
+        "scrape_configs": [{"job_name": "torii", "static_configs": [{"targets": targets}]}],
+    });
+    let file = layout.file("prometheus.yaml");
+    fs::write(&file, config.to_string()).unwrap();
+    Command::new("prometheus")
+        .arg("--config.file")
+        .arg(file)
+        .arg("--storage.tsdb.path")
+        .arg(layout.data_dir("prometheus"))
+        .arg(format!(
+            "--web.listen-address={}:9090",
+            layout.zone_address(0)
+        ))
+        .stderr(File::create(layout.log("prometheus")).unwrap())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("`make test-telemetry` should have installed Prometheus")
+}
+
+/// Returns the `data` of a response of Prometheus's API.
+async fn get(playground: &Playground, path: &str) -> Result<Value, String> {
+    let address = playground.layout().zone_address(0);
+    let url = format!("http://{address}:9090/api/v1/{path}");
+    let body = playground.probe().get(&url, None).await?.body;
+    let mut answer: Value = serde_json::from_str(&body).map_err(|_| body.clone())?;
+    assert_ne!(answer["errorType"], "bad_data", "{body}");
+    (answer["status"] == "success")
+        .then(|| answer["data"].take())
+        .ok_or(body)
+}
+
+/// Returns the values of an instant query that are numbers.
+async fn query(playground: &Playground, expression: &str) -> Result<Vec<f64>, String> {
+    let parameters = serde_urlencoded::to_string([("query", expression)]).unwrap();
+    let data = get(playground, &format!("query?{parameters}")).await?;
+    let samples = data["result"].as_array().unwrap().iter();
+    let values = samples.map(|sample| sample["value"][1].as_str().unwrap().parse().unwrap());
+    Ok(values.filter(|value: &f64| !value.is_nan()).collect())
+}
+
+async fn wait_for_data(playground: &Playground, expression: &str) {
+    let check = || async {
+        let has_data = !query(playground, expression).await?.is_empty();
+        has_data.then_some(()).ok_or_else(|| "no data".to_owned())
+    };
+    wait_until(expression, TIMEOUT, check).await.unwrap();
+}
+
+async fn wait_for_alert(playground: &Playground, alert: &str) {
+    let firing = format!("ALERTS{{alertname='{alert}',alertstate='firing'}}");
+    wait_for_data(playground, &firing).await;
+}

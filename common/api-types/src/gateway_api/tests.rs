@@ -1,0 +1,97 @@
+use torii_resource::gateway_api::status::{ACCEPTED, ListenerStatus};
+
+use super::*;
+use crate::status::{ProblemCategory, Severity};
+
+fn id(kind: &str, name: &str, global: bool) -> ApiObjectId {
+    ApiObjectId {
+        kind: kind.into(),
+        name: NamespacedName::new("shop", name),
+        global,
+    }
+}
+
+fn status(observed_generation: i64) -> Arc<ObjectStatus> {
+    Arc::new(ObjectStatus {
+        observed_generation,
+        ..ObjectStatus::default()
+    })
+}
+
+fn routes(count: usize) -> StatusMap {
+    let route = |number| (id("HTTPRoute", &format!("r{number}"), true), status(1));
+    (0..count).map(route).collect()
+}
+
+#[test]
+fn event_has_everything_at_first_and_then_only_changes() {
+    let before = routes(5_000);
+    let first = StatusEvent::between(None, &before);
+    assert!(first.full && first.changes.len() == 5_000);
+    let mut after = before.update(id("HTTPRoute", "r7", true), status(2));
+    after.remove(&id("HTTPRoute", "r8", true));
+    let next = StatusEvent::between(Some(&before), &after);
+    let changes = next.changes.iter();
+    let changes: Vec<_> = changes.map(|it| (&*it.name, it.status.is_some())).collect();
+    assert_eq!(
+        (next.full, changes),
+        (false, vec![("r7", true), ("r8", false)])
+    );
+}
+
+#[test]
+fn reports_in_parts_add_up_to_the_global_objects() {
+    let global = routes(100);
+    let mut current = global.update(id("HTTPRoute", "r1", false), status(9));
+    let (mut sent, mut received, mut parts) = (None, ReportedObjects::default(), 0);
+    while parts == 0 || received.is_incomplete {
+        received.apply(next_report(&mut sent, &current, 500));
+        parts += 1;
+    }
+    assert!(parts > 5);
+    assert_eq!(received.statuses, global);
+
+    current.remove(&id("HTTPRoute", "r1", true));
+    let report = next_report(&mut sent, &current, 500);
+    assert_eq!((report.full, report.objects.len()), (false, 1));
+    received.apply(report);
+    assert_eq!(received.statuses.len(), 99);
+}
+
+#[test]
+fn gateway_without_proxy_is_one_error_and_unknown_is_a_warning() {
+    let gateway = |programmed: ApiCondition| {
+        let conditions = vec![ApiCondition::ok(ACCEPTED), programmed];
+        let status = ObjectStatus {
+            listeners: vec![ListenerStatus {
+                name: "http".to_owned(),
+                supported_kinds: Vec::new(),
+                attached_routes: 0,
+                conditions: conditions.clone(),
+            }],
+            conditions,
+            ..ObjectStatus::default()
+        };
+        object_problems("east", &id("Gateway", "edge", true), &status)
+    };
+    assert_eq!(gateway(ApiCondition::ok(PROGRAMMED)), []);
+    let problems = gateway(ApiCondition::new(
+        PROGRAMMED,
+        false,
+        reason::PENDING,
+        "no proxy",
+    ));
+    let [problem] = &problems[..] else {
+        panic!("{problems:?}");
+    };
+    assert_eq!(
+        problem.to_string(),
+        "zone east: Gateway edge.shop: Pending: no proxy"
+    );
+    assert_eq!(
+        (problem.severity, problem.category),
+        (Severity::Error, ProblemCategory::NoEffect)
+    );
+    let problems = gateway(unknown(PROGRAMMED, reason::PENDING, ""));
+    assert!(matches!(&problems[..], [problem] if is_waiting(problem) && !problem.is_error()));
+}

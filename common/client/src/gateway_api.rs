@@ -1,0 +1,42 @@
+//! The status of Gateway API objects.
+
+use http::Method;
+use torii_api_types::gateway_api::{GatewayDeployment, StatusEvent};
+
+use super::json_lines::JsonLines;
+use super::{ClientError, HttpRequest, RestClient};
+
+impl RestClient {
+    /// Passes the status of all Gateway API objects to `on_event`, and then each change. Changes
+    /// are combined while `on_event` is busy.
+    ///
+    /// Returns `Ok` when `on_event` yields `false` or the stream ends. A new call starts with
+    /// everything again.
+    ///
+    /// # Errors
+    /// Fails if the control plane rejects the request or is unreachable.
+    pub async fn watch_gateway_api_status<F: Future<Output = bool>>(
+        &self,
+        mut on_event: impl FnMut(StatusEvent) -> F,
+    ) -> Result<(), ClientError> {
+        let mut events = JsonLines::open(self, "/torii/gateway-api/status".to_owned()).await?;
+        while let Some(event) = events.next().await? {
+            if !on_event(event).await {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells a zone what its Kubernetes cluster runs for all Gateways of the global control plane.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn put_gateway_deployments(
+        &self,
+        deployments: &[GatewayDeployment],
+    ) -> Result<(), ClientError> {
+        let request = HttpRequest::new(Method::PUT, "/torii/gateway-api/deployments");
+        self.request(&request.json(&deployments)?).await.map(drop)
+    }
+}

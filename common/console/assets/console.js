@@ -1,0 +1,170 @@
+// Live updates, relative times, the theme, the login link and the editor. The server renders everything else.
+"use strict";
+
+const $ = (selector) => document.querySelector(selector);
+const root = document.documentElement;
+// Applied before the first paint.
+if (localStorage.theme) root.dataset.theme = localStorage.theme;
+
+/** The server sends an event every 3 s, so a silence of this length is a lost connection. */
+const SILENCE_MS = 10000;
+const RECONNECT_MS = 2000;
+
+const relativeFormat = new Intl.RelativeTimeFormat("en");
+function relative(time) {
+  const seconds = (time - Date.now()) / 1000;
+  const units = [["year", 31536000], ["day", 86400], ["hour", 3600], ["minute", 60]];
+  const [unit, size] = units.find(([, size]) => Math.abs(seconds) >= 2 * size) ?? ["second", 1];
+  return relativeFormat.format(Math.trunc(seconds / size), unit);
+}
+
+function showTimes(scope) {
+  for (const time of scope.querySelectorAll("time")) time.textContent = relative(Date.parse(time.dateTime));
+}
+
+/** Makes the children of `node` equal to those of `next`. Keeps focus, input and open details. */
+function morph(node, next) {
+  const wanted = [...next.childNodes];
+  // A section that appears or disappears must not replace those after it.
+  const isSame = (a, b) => a.nodeName === b.nodeName && a.querySelector?.("h2")?.textContent === b.querySelector?.("h2")?.textContent;
+  wanted.forEach((child, index) => {
+    const rest = [...node.childNodes].slice(index);
+    const found = rest.findIndex((old) => isSame(old, child));
+    if (found < 0) return node.insertBefore(child, rest[0] ?? null);
+    for (const skipped of rest.slice(0, found)) skipped.remove();
+    const old = rest[found];
+    if (old.isEqualNode(child)) return;
+    if (old.nodeType !== Node.ELEMENT_NODE) return (old.nodeValue = child.nodeValue);
+    for (const name of old.getAttributeNames()) if (name !== "open" && !child.hasAttribute(name)) old.removeAttribute(name);
+    for (const { name, value } of child.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+    morph(old, child);
+  });
+  while (node.childNodes.length > wanted.length) node.lastChild.remove();
+}
+
+function followPage() {
+  const [connection, offline] = [$("#connection"), $("#offline")];
+  const isLive = "live" in connection.dataset;
+  let [source, retry, currentAt, openedAt, isLost] = [null, 0, Date.now(), 0, false];
+
+  const show = () => {
+    const label = isLost ? "Disconnected" : isLive ? "Live" : "";
+    if (connection.textContent !== label) connection.textContent = label;
+    connection.className = isLost ? "bad" : "good";
+    offline.hidden = !isLost;
+    if (isLost) offline.textContent = `The connection to the control plane is lost. This page was last current ${relative(currentAt)}. Reconnecting…`;
+  };
+  const close = () => {
+    clearTimeout(retry);
+    source?.close();
+    source = null;
+  };
+  const lose = () => {
+    close();
+    isLost = true;
+    show();
+    retry = setTimeout(open, RECONNECT_MS);
+  };
+  const logIn = () => {
+    close();
+    location.replace(`/gui/login?next=${encodeURIComponent(location.pathname + location.search)}`);
+  };
+  const confirm = () => {
+    [currentAt, isLost] = [Date.now(), false];
+    show();
+  };
+  function open() {
+    close();
+    // Browsers allow few HTTP/1.1 connections per host, so hidden tabs hold none.
+    if (document.hidden) return;
+    openedAt = Date.now();
+    source = new EventSource(location.href);
+    source.addEventListener("alive", confirm);
+    source.addEventListener("page", (event) => {
+      const next = new DOMParser().parseFromString(JSON.parse(event.data), "text/html").body;
+      showTimes(next);
+      morph($("#content"), next);
+      confirm();
+    });
+    source.addEventListener("ended", logIn);
+    source.onerror = async () => {
+      const wasRefused = source.readyState === EventSource.CLOSED;
+      lose();
+      // An EventSource does not tell why it was refused. A page without a session redirects.
+      const page = wasRefused && (await fetch(location.href, { redirect: "manual" }).catch(() => null));
+      if (page?.type === "opaqueredirect") logIn();
+    };
+  }
+  setInterval(() => {
+    if (source && Date.now() - Math.max(currentAt, openedAt) > SILENCE_MS) lose();
+    else if (isLost) show();
+  }, 1000);
+  document.addEventListener("visibilitychange", open);
+  open();
+}
+
+function startLogin(form) {
+  const useLink = () => {
+    form.elements.code.value = location.hash.slice(1);
+    history.replaceState(null, "", location.pathname);
+    form.submit();
+  };
+  addEventListener("hashchange", useLink);
+  if (location.hash.length > 1) useLink();
+  else if ("retry" in form.dataset) location.replace(form.elements.next.value);
+}
+
+/** Keeps the lines under the text area in step with it, and a draft that survives a lost session. */
+function startEditor(form) {
+  const { text, base, etag } = form.elements;
+  const lines = $(".editor .code");
+  const save = () => (sessionStorage.draft = JSON.stringify({ url: location.search, text: text.value, base: base.value, etag: etag.value }));
+  const edited = () => {
+    const errors = new Map([...lines.querySelectorAll("[data-error]")].map((line) => [line.textContent, line.dataset.error]));
+    lines.replaceChildren(...text.value.split("\n").map((content) => {
+      const line = document.createElement("div");
+      line.textContent = content;
+      if (errors.has(content)) line.dataset.error = errors.get(content);
+      return line;
+    }));
+    // The review no longer describes the text.
+    $("#review")?.remove();
+    save();
+  };
+  const draft = JSON.parse(sessionStorage.draft ?? "{}");
+  if (!("fresh" in form.dataset)) save();
+  else if (draft.url === location.search && draft.text !== text.value) {
+    [text.value, base.value, etag.value] = [draft.text, draft.base, draft.etag];
+    $("#restored").hidden = false;
+    edited();
+  }
+  text.addEventListener("input", edited);
+  form.addEventListener("click", ({ target }) => {
+    if ("discard" in target.dataset) sessionStorage.removeItem("draft");
+    if (!target.dataset.line) return;
+    const end = text.value.split("\n").slice(0, target.dataset.line).join("\n").length;
+    text.focus();
+    text.setSelectionRange(end, end);
+  });
+}
+
+addEventListener("DOMContentLoaded", () => {
+  showTimes(document);
+  setInterval(() => showTimes(document), 1000);
+  if ("stream" in document.body.dataset) followPage();
+  if ($("#login")) startLogin($("#login"));
+  if ($("#editor")) startEditor($("#editor"));
+  // A stored edit leads from the editor to its revision.
+  if (location.pathname === "/gui/revision" && document.referrer.includes("/gui/edit")) sessionStorage.removeItem("draft");
+});
+
+addEventListener("change", ({ target }) => "submit" in target.dataset && target.form.submit());
+addEventListener("click", async ({ target }) => {
+  if (target.closest("#theme")) {
+    const isDark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+    localStorage.theme = root.dataset.theme = isDark ? "light" : "dark";
+  } else if (target.dataset.copy) {
+    await navigator.clipboard.writeText(target.dataset.copy);
+    target.textContent = "Copied";
+  }
+});

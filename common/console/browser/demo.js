@@ -1,0 +1,124 @@
+// Starts `torii demo` and Chromium, for the test, the benchmark and the README's screenshot.
+"use strict";
+
+const { execFile, spawn } = require("node:child_process");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const os = require("node:os");
+const path = require("node:path");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { chromium } = require("playwright-core");
+
+const BINARY = process.env.TORII_BINARY;
+/** Limit of each wait. The variable is in seconds. */
+const TIMEOUT_MS = 1000 * Number(process.env.TORII_CONSOLE_TIMEOUT ?? 120);
+/** The demo uses the addresses 127.0.NET.x. The tests in Rust choose from 16 upward. */
+const NET = process.env.TORII_CONSOLE_NET ?? "9";
+const GATEWAY = "/gui/gateway?mesh=default&name=edge-gateway";
+const SERVICE = "demo-app_kuma-demo_svc_5000";
+
+async function waitUntil(description, check) {
+  for (const end = Date.now() + TIMEOUT_MS; Date.now() < end; await sleep(100)) {
+    const result = await check();
+    if (result) return result;
+  }
+  throw Error(`timed out waiting until ${description}`);
+}
+
+/** Returns a MeshGatewayRoute of the demo's gateway. */
+function route(name, rules) {
+  const selectors = [{ match: { "kuma.io/service": "edge-gateway" } }];
+  return { type: "MeshGatewayRoute", mesh: "default", name, selectors, conf: { http: { rules } } };
+}
+
+/** Returns a rule that splits a path prefix between services, given as `{name: weight}`. */
+function rule(prefix, weights = { [SERVICE]: 1 }, match = {}) {
+  const backends = Object.entries(weights).map(([service, weight]) => ({ weight, destination: { "kuma.io/service": service } }));
+  return { matches: [{ path: { match: "PREFIX", value: prefix }, ...match }], backends };
+}
+
+class Demo {
+  static async start() {
+    const demo = new Demo();
+    demo.dir = fs.mkdtempSync(path.join(os.tmpdir(), "torii-console-"));
+    demo.children = [];
+    demo.output = "";
+    const child = demo.spawn(["demo", "--net", NET, "--dir", path.join(demo.dir, "demo")], "pipe");
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (demo.output += data));
+    process.on("exit", () => demo.children.forEach((child) => child.kill()));
+    [demo.link] = await waitUntil("the demo prints a login link", () => {
+      if (child.exitCode !== null) throw Error(`the demo exited:\n${demo.output}`);
+      return demo.output.match(/http:\S+#\w+(?=\n)/);
+    });
+    demo.origin = new URL(demo.link).origin;
+    demo.config = demo.output.match(/TORII_CONFIG=(\S+)/)[1];
+    demo.browser = await chromium.launch({ executablePath: process.env.TORII_CHROMIUM });
+    return demo;
+  }
+
+  /** Starts a `torii` process that ends with the demo. */
+  spawn(args, stdio = "ignore") {
+    const child = spawn(BINARY, args, { stdio });
+    this.children.push(child);
+    return child;
+  }
+
+  /** Runs a command as the global admin, or with another context file, and returns its output. */
+  torii(args, input = "", config = this.config) {
+    return new Promise((resolve, reject) => {
+      const options = { env: { ...process.env, TORII_CONFIG: config }, maxBuffer: 1 << 28 };
+      const done = (error, output) => (error ? reject(error) : resolve(output.trim()));
+      // A command that reads no input may have exited already.
+      execFile(BINARY, args, options, done).stdin.on("error", () => {}).end(input);
+    });
+  }
+
+  apply(resources, flags = ["--wait=120s"]) {
+    return this.torii(["apply", "-f", "-", ...flags], resources.map((resource) => JSON.stringify(resource)).join("\n---\n"));
+  }
+
+  /** Returns the ID of a process from the demo's hints. */
+  pid(name) {
+    return Number(this.output.match(new RegExp(`kill -9 (\\d+) +# ${name}\\n`))[1]);
+  }
+
+  /** Opens a page in a new browser profile. `page.errors` collects the browser's errors. */
+  async newPage(options = {}) {
+    const context = await this.browser.newContext({ baseURL: this.origin, viewport: { width: 1360, height: 860 }, ...options });
+    context.setDefaultTimeout(TIMEOUT_MS);
+    const page = await context.newPage();
+    page.errors = [];
+    page.on("console", (message) => message.type() === "error" && page.errors.push(message.text()));
+    page.on("pageerror", (error) => page.errors.push(String(error)));
+    return page;
+  }
+
+  /** Opens a page and follows a login link. */
+  async logIn(link, options) {
+    const page = await this.newPage(options);
+    await page.goto(link, { waitUntil: "commit" });
+    await page.getByRole("heading", { name: "Overview" }).waitFor();
+    return page;
+  }
+
+  /** Adds two backends, a traffic split and a redirect. */
+  async addRoutes() {
+    const services = { checkout: 5101, "checkout-canary": 5102 };
+    const backends = Object.entries(services).map(([name, port]) => {
+      this.spawn(["demo-app", "--address", `127.0.${NET}.21:${port}`]);
+      const tags = { "kuma.io/service": name, "kuma.io/protocol": "http" };
+      return { type: "ExternalService", mesh: "default", name, tags, networking: { address: `127.0.${NET}.21:${port}` } };
+    });
+    const redirect = { matches: [{ path: { match: "EXACT", value: "/cart" } }], filters: [{ redirect: { scheme: "https", hostname: "shop.example.com", statusCode: 301 } }] };
+    await this.apply([...backends, route("shop", [rule("/checkout", { checkout: 9, "checkout-canary": 1 }), redirect])]);
+  }
+
+  async stop() {
+    await this.browser.close();
+    const running = this.children.filter((child) => child.exitCode === null && child.signalCode === null);
+    await Promise.all(running.map((child) => child.kill() && once(child, "exit")));
+    fs.rmSync(this.dir, { recursive: true });
+  }
+}
+
+module.exports = { Demo, GATEWAY, NET, SERVICE, TIMEOUT_MS, route, rule, waitUntil };

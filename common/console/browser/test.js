@@ -1,0 +1,330 @@
+// `make test-console`: drives Chromium through every page and story against the demo. Saves screenshots in
+// target/console. The tests share one deployment and run in order.
+"use strict";
+
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const http = require("node:http");
+const path = require("node:path");
+const { after, afterEach, before, describe, it } = require("node:test");
+const axe = require("axe-core");
+const { Demo, GATEWAY, NET, SERVICE, route, rule, waitUntil } = require("./demo.js");
+
+const SCREENSHOTS = process.env.TORII_SCREENSHOTS ?? path.join(__dirname, "../../../target/console");
+const ROUTE = "?kind=MeshGatewayRoute&mesh=default&name=shop";
+const MARKUP = "<img src=x onerror=alert(1)>";
+
+let demo, page;
+
+/** Checks accessibility and width in both themes, and saves a screenshot of each. */
+async function inspect(name, subject = page) {
+  await subject.evaluate(axe.source);
+  for (const colorScheme of ["dark", "light"]) {
+    await subject.emulateMedia({ colorScheme });
+    await subject.screenshot({ path: `${SCREENSHOTS}/${name}-${colorScheme}.png`, fullPage: true, caret: "initial" });
+    const { violations } = await subject.evaluate(() => axe.run({ preload: false }));
+    const serious = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
+    assert.deepEqual(serious.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`), [], `${name}, ${colorScheme}`);
+  }
+  const size = subject.viewportSize();
+  await subject.setViewportSize({ ...size, width: 1024 });
+  assert.ok(await subject.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than 1024 px`);
+  await subject.setViewportSize(size);
+}
+
+/** Removes the error that Chromium logs for a response that is meant to fail. */
+async function expectStatus(status, subject = page) {
+  const find = () => subject.errors.findIndex((error) => error.includes(`status of ${status}`));
+  await waitUntil(`a response has status ${status}`, () => find() >= 0);
+  subject.errors.splice(find(), 1);
+}
+
+const see = (text, scope = page) => scope.getByText(text).filter({ visible: true }).first().waitFor();
+const press = (name, scope = page) => scope.getByRole("button", { name, exact: true }).click();
+const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
+const stored = () => demo.torii(["get", "meshgatewayroute", "shop", "-o", "yaml"]);
+
+async function edit(from, to) {
+  const editor = page.getByRole("textbox", { name: "YAML" });
+  const text = await editor.inputValue();
+  assert.ok(text.includes(from), text);
+  await editor.fill(text.replace(from, to));
+}
+
+describe("console", () => {
+  before(async () => {
+    fs.mkdirSync(SCREENSHOTS, { recursive: true });
+    demo = await Demo.start();
+    page = await demo.logIn(demo.link);
+    await demo.addRoutes();
+  });
+  afterEach(() => assert.deepEqual(page.errors.splice(0), []));
+  after(() => demo?.stop());
+
+  it("accepts a login link only once", async () => {
+    const other = await demo.newPage();
+    await other.goto("/gui/zones");
+    await inspect("login", other);
+    await other.goto(demo.link, { waitUntil: "commit" });
+    await see("This link was already used", other);
+    await other.close();
+  });
+
+  it("shows the demo's traffic without a reload", async () => {
+    await page.locator("[data-zone=west] .rate").waitFor();
+    await page.locator(".tile .chart").first().waitFor();
+  });
+
+  const pages = {
+    overview: ["/gui", "Raft members"],
+    gateways: ["/gui/gateways", "2 zones"],
+    gateway: [GATEWAY, "checkout-canary"],
+    zones: ["/gui/zones", "west"],
+    zone: ["/gui/zone?name=east", "default/gateway-east"],
+    proxy: ["/gui/proxy?zone=east&id=default/gateway-east", "Acknowledged"],
+    "proxy-config": ["/gui/proxy/config?zone=east&id=default/gateway-east&q=/checkout", "pathSeparatedPrefix: /checkout"],
+    topology: ["/gui/topology", "checkout.mesh"],
+    resources: ["/gui/resources", "edge-gateway-route"],
+    resource: [`/gui/resource${ROUTE}`, "/checkout"],
+    "resource-kubernetes": [`/gui/resource${ROUTE}&view=kubernetes`, "kuma.io/v1alpha1"],
+    "resource-affects": [`/gui/resource${ROUTE}&view=affects`, "default/gateway-west"],
+    "resource-references": ["/gui/resource?kind=ExternalService&mesh=default&name=checkout&view=references", "shop"],
+    delete: [`/gui/resource/delete${ROUTE}`, "Delete shop?"],
+    history: ["/gui/history", "MeshGatewayRoute default/shop"],
+  };
+  for (const [name, [url, text]] of Object.entries(pages)) {
+    it(`renders ${name}`, async () => {
+      await page.goto(url);
+      await see(text, page.locator("main"));
+      await inspect(name);
+    });
+  }
+
+  it("explains a request", async () => {
+    await page.goto("/gui/explain");
+    await page.getByLabel("URL").fill("http://foo.example.com:8080/checkout/pay");
+    await press("Explain");
+    await see("Forwarded to checkout");
+    assert.match(page.url(), /url=http/);
+    await inspect("explain");
+  });
+
+  it("marks an invalid edit at its field and keeps the text", async () => {
+    await page.goto(`/gui/resource${ROUTE}`);
+    await follow("Edit");
+    for (const [valid, invalid] of [["statusCode: 301", "statusCode: 200"], ["match: PREFIX", "match: SUFFIX"], ["name: shop", "name: a: b"]]) {
+      await edit(valid, invalid);
+      await press("Review changes");
+      await page.locator("[data-error]", { hasText: invalid }).waitFor();
+      await expectStatus(400);
+      if (invalid === "statusCode: 200") await inspect("edit-invalid");
+      await edit(invalid, valid);
+    }
+    await follow("Cancel");
+  });
+
+  it("reviews, applies and undoes an edit, and shows the zones confirm it", async () => {
+    await page.goto(`/gui/edit${ROUTE}`);
+    await edit("value: /checkout", "value: /pay");
+    await press("Review changes");
+    await page.locator("ins", { hasText: "/pay" }).waitFor();
+    assert.doesNotMatch(await stored(), /\/pay/);
+    await inspect("edit-review");
+    await press("Apply");
+    await see("Served everywhere");
+    assert.match(await stored(), /\/pay/);
+    await inspect("revision");
+    await follow("Undo");
+    await page.locator("del", { hasText: "/pay" }).waitFor();
+    await inspect("undo");
+    await page.getByRole("button", { name: "Undo revision" }).click();
+    await see("Served everywhere");
+    assert.doesNotMatch(await stored(), /\/pay/);
+  });
+
+  it("refuses an edit that races with another and shows both", async () => {
+    await page.goto(`/gui/edit${ROUTE}`);
+    await edit("value: /checkout", "value: /mine");
+    await press("Review changes");
+    await see("The change is valid");
+    await demo.torii(["apply", "-f", "-"], (await stored()).replace("/cart", "/theirs"));
+    await press("Apply");
+    await page.locator("ins", { hasText: "/theirs" }).waitFor();
+    await expectStatus(409);
+    assert.match(await page.getByRole("textbox", { name: "YAML" }).inputValue(), /\/mine/);
+    assert.doesNotMatch(await stored(), /\/mine/);
+    await inspect("edit-conflict");
+    await follow("Cancel");
+  });
+
+  it("creates and deletes a resource", async () => {
+    await page.goto("/gui/resources");
+    await follow("New resource");
+    await page.getByRole("textbox", { name: "YAML" }).fill(JSON.stringify(route("extra", [rule("/extra")])));
+    await press("Review changes");
+    await press("Apply");
+    await see("Served everywhere");
+    await page.goto("/gui/resource?kind=MeshGatewayRoute&mesh=default&name=extra");
+    await follow("Delete");
+    await press("Delete");
+    await see("Deleted");
+  });
+
+  it("adds routes to an open page, marks shadowed ones, and shows markup as text", async () => {
+    await page.goto(GATEWAY);
+    await page.getByRole("searchbox").fill("typing");
+    const header = { headers: [{ match: "EXACT", name: "x-note", value: MARKUP }] };
+    await demo.apply([route("late", [rule("/checkout"), rule("/note", undefined, header)])]);
+    await see("Shadowed", page.locator("table.routes"));
+    await see(MARKUP, page.locator("table.routes"));
+    assert.equal(await page.locator("main img").count(), 0);
+    assert.equal(await page.getByRole("searchbox").inputValue(), "typing");
+    await inspect("gateway-shadowed");
+    await demo.torii(["delete", "meshgatewayroute", "late"]);
+  });
+
+  it("shows the routes of a MeshHTTPRoute", async () => {
+    const backendRefs = [{ kind: "MeshService", name: SERVICE, weight: 1 }];
+    const rules = [{ matches: [{ path: { type: "PathPrefix", value: "/modern" } }], default: { backendRefs } }];
+    const spec = { targetRef: { kind: "MeshGateway", name: "edge-gateway" }, to: [{ targetRef: { kind: "Mesh" }, rules }] };
+    await page.goto(GATEWAY);
+    await demo.apply([{ type: "MeshHTTPRoute", mesh: "default", name: "modern", spec }], []);
+    await see("prefix /modern", page.locator("table.routes"));
+    await demo.torii(["delete", "meshhttproute", "modern"]);
+  });
+
+  it("shows the routes of a Gateway", async () => {
+    const object = (kind, spec) => ({ apiVersion: "gateway.networking.k8s.io/v1", kind, metadata: { name: "web", namespace: "shop" }, spec });
+    const rules = [{ matches: [{ path: { value: "/old" } }], filters: [{ type: "RequestRedirect", requestRedirect: { hostname: "example.com" } }] }];
+    const gateway = object("Gateway", { gatewayClassName: "torii-global", listeners: [{ name: "http", port: 8081, protocol: "HTTP" }] });
+    await demo.apply([gateway, object("HTTPRoute", { parentRefs: [{ name: "web" }], hostnames: ["shop.example.com"], rules })], []);
+    const tags = { "torii.io/gateway": "shop/web", "kuma.io/service": "web_shop_gateway" };
+    const networking = { address: `127.0.${NET}.22`, gateway: { type: "BUILTIN", tags } };
+    const west = path.join(demo.dir, "demo/data/west/context.yaml");
+    await demo.torii(["apply", "-f", "-"], JSON.stringify({ type: "Dataplane", mesh: "default", name: "web", networking }), west);
+    await page.goto("/gui/gateways");
+    await page.getByRole("link", { name: "web.shop" }).click();
+    await see("prefix /old", page.locator("table.routes"));
+    await inspect("gateway-api");
+    await page.locator("table.routes").getByRole("link", { name: "web.shop" }).click();
+    await follow("Edit");
+    await edit("/old", "/older");
+    await press("Review changes");
+    await press("Apply");
+    await page.getByRole("link", { name: "Undo" }).waitFor();
+    await demo.torii(["delete", "dataplane", "web"], "", west);
+    for (const kind of ["httproute", "gateway"]) await demo.torii(["delete", kind, "web.shop"]);
+  });
+
+  it("shows Envoy's rejection as text", async () => {
+    const endpoint = { address: { socketAddress: { address: MARKUP, portValue: 80 } } };
+    const cluster = { name: "bad", type: "STATIC", loadAssignment: { clusterName: "bad", endpoints: [{ lbEndpoints: [{ endpoint }] }] } };
+    const conf = { imports: ["gateway-proxy"], modifications: [{ cluster: { operation: "add", value: JSON.stringify(cluster) } }] };
+    await page.goto("/gui/proxy?zone=east&id=default/gateway-east");
+    await demo.apply([{ type: "ProxyTemplate", mesh: "default", name: "bad", selectors: [{ match: { "kuma.io/service": "edge-gateway" } }], conf }], []);
+    await see(MARKUP, page.locator("pre"));
+    assert.equal(await page.locator("main img").count(), 0);
+    await inspect("proxy-rejected");
+    await demo.torii(["delete", "proxytemplate", "bad"]);
+    await see("Serving", page.locator(".title"));
+  });
+
+  it("shows a killed gateway fail and recover", async () => {
+    await page.goto("/gui");
+    process.kill(demo.pid("gateway-east"), "SIGKILL");
+    await see("Disconnected", page.locator("[data-zone=east] .cell.bad"));
+    await inspect("overview-gateway-down");
+    await see("Serving", page.locator("[data-zone=east] .cell.good"));
+  });
+
+  it("shows a disconnected zone with the age of its data", async () => {
+    const zone = page.locator("[data-zone=east]");
+    process.kill(demo.pid("east"), "SIGKILL");
+    await see("traffic unknown", zone);
+    assert.match(await zone.innerText(), /Disconnected\s+last report (in )?\d+ second/);
+    assert.doesNotMatch(await zone.innerText(), /Serving|Healthy|req\/s/);
+    await inspect("overview-zone-down");
+    await see("Healthy", zone);
+  });
+
+  it("offers a read-only user no writes, refuses a forged one, and ends with the token", async () => {
+    const reader = await demo.newPage();
+    await reader.goto(`/gui/resource${ROUTE}`);
+    await reader.getByLabel("User token").fill(await demo.torii(["generate", "user-token", "--name", "jo"]));
+    await press("Log in", reader);
+    await see("/checkout", reader);
+    assert.equal(await reader.getByRole("link", { name: /^(Edit|Delete)$/ }).count(), 0);
+    const status = await reader.evaluate(async (url) => {
+      const body = new URLSearchParams({ csrf: document.querySelector("[name=csrf]").value, etag: "*" });
+      return (await fetch(url, { method: "POST", body })).status;
+    }, `/gui/resource/delete${ROUTE}`);
+    assert.equal(status, 403);
+    await stored();
+    await demo.torii(["tokens", "revoke", "--name", "jo"]);
+    await reader.getByLabel("User token").waitFor();
+    await reader.close();
+  });
+
+  it("refuses a form of another origin, but follows its link", async () => {
+    const csrf = await page.locator("[name=csrf]").first().inputValue();
+    const html = `<form method=post action="${demo.origin}/gui/resource/delete${ROUTE}"><input name=csrf value=${csrf}><input name=etag value=*>
+      <button>Send</button></form><a href="${demo.origin}/gui/zones">Open</a>`;
+    const server = http.createServer((_, response) => response.setHeader("content-type", "text/html").end(html));
+    await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+    const other = await page.context().newPage();
+    try {
+      await other.goto(`http://127.0.0.1:${server.address().port}`);
+      await press("Send", other);
+      await see("cross-origin requests are not allowed", other);
+      await other.goBack();
+      await other.getByRole("link").click();
+      await other.getByRole("heading", { name: "Zones" }).waitFor();
+    } finally {
+      await other.close();
+      server.close().closeAllConnections();
+    }
+    await stored();
+  });
+
+  it("restores an edit after the session ends", async () => {
+    const token = await demo.torii(["generate", "user-token", "--name", "kim", "--group", "mesh-system:admin"]);
+    await page.goto(`/gui/edit${ROUTE}`);
+    await edit("value: /checkout", "value: /unsaved");
+    await press("Log out");
+    await page.getByLabel("User token").fill(token);
+    await press("Log in");
+    await page.getByRole("heading", { name: "Overview" }).waitFor();
+    await page.goto(`/gui/edit${ROUTE}`);
+    await see("Your unsaved edit was restored");
+    assert.match(await page.getByRole("textbox", { name: "YAML" }).inputValue(), /\/unsaved/);
+  });
+
+  it("serves a zone's console without the global, whose own page shows the lost connection", async () => {
+    await page.goto("/gui");
+    await see("Live");
+    const nodes = fs.readdirSync("/proc").filter((pid) => {
+      try {
+        const line = fs.readFileSync(`/proc/${pid}/cmdline`, "utf8");
+        return line.includes("\0global\0run\0") && line.includes(demo.dir);
+      } catch {
+        return false;
+      }
+    });
+    assert.equal(nodes.length, 3);
+    for (const pid of nodes) process.kill(pid, "SIGSTOP");
+    try {
+      await see(/last current \d+ seconds ago/);
+      await inspect("connection-lost");
+      const link = await demo.torii(["console", "--no-browser"], "", path.join(demo.dir, "demo/data/west/context.yaml"));
+      assert.ok(link.startsWith(`https://127.0.${NET}.22:`), link);
+      const zone = await demo.logIn(link, { ignoreHTTPSErrors: true });
+      await inspect("overview-of-zone", zone);
+      await zone.getByRole("link", { name: "edge-gateway" }).first().click();
+      await see("prefix /checkout", zone.locator("table.routes"));
+      assert.deepEqual(zone.errors, []);
+    } finally {
+      for (const pid of nodes) process.kill(pid, "SIGCONT");
+    }
+    await page.locator("#offline").waitFor({ state: "hidden" });
+  });
+});

@@ -1,0 +1,151 @@
+//! The checks that precede every page: the origin of the request, the session and the CSRF token.
+
+use axum::Form;
+use axum::body::{Body, to_bytes};
+use axum::extract::{FromRequest as _, Request, State};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, ORIGIN, REFERRER_POLICY,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Redirect, Response};
+use axum_extra::extract::CookieJar;
+use serde::Deserialize;
+use torii_auth::{Action, Identity};
+use torii_resource::Access;
+
+use crate::page::PageRequest;
+use crate::rest::LocalRestClient;
+use crate::view::layout;
+use crate::{Port, links, live, login};
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+/// Maximum size of a form in bytes.
+const MAX_FORM_BYTES: usize = 2 << 20;
+
+/// Rejects requests from other origins, except links to a page, and adds the security headers.
+pub(crate) async fn same_origin(request: Request, next: Next) -> Response {
+    let mut response = match is_cross_origin(&request) {
+        true => (
+            StatusCode::FORBIDDEN,
+            "cross-origin requests are not allowed",
+        )
+            .into_response(),
+        false => next.run(request).await,
+    };
+    for (name, value) in [
+        (CONTENT_SECURITY_POLICY, POLICY),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (REFERRER_POLICY, "same-origin"),
+        (CACHE_CONTROL, "no-store"),
+    ] {
+        let entry = response.headers_mut().entry(name);
+        entry.or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// SameSite alone is not enough: another port of the host, such as a gateway, is the same site.
+fn is_cross_origin(request: &Request) -> bool {
+    let header = |name: &str| Some(request.headers().get(name)?.to_str().unwrap_or_default());
+    match (header("sec-fetch-site"), header(ORIGIN.as_str())) {
+        (Some("same-origin" | "none"), _) | (None, None) => false,
+        (Some(_), _) => {
+            request.method() != Method::GET || header("sec-fetch-dest") != Some("document")
+        }
+        (None, Some(origin)) => {
+            let authority = request
+                .uri()
+                .authority()
+                .map(|authority| authority.as_str());
+            let host = authority.or_else(|| header(HOST.as_str()));
+            origin
+                .split_once("://")
+                .is_none_or(|(_, origin)| Some(origin) != host)
+        }
+    }
+}
+
+/// Requires a session whose token is still valid and, for anything but GET, its CSRF token.
+pub(crate) async fn require_session(
+    State(port): State<Port>,
+    cookies: CookieJar,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let cookie = cookies.get(&login::cookie_name(&port.console.mode));
+    let cookie = cookie.map_or("", |cookie| cookie.value());
+    let Some(session) = port.console.sessions.find(cookie) else {
+        return without_session(&request);
+    };
+    let rest = LocalRestClient::new(&port.rest, &session.token, request.extensions());
+    let identity = match rest.who_am_i().await {
+        Ok(user) => Identity::user(user.name, user.groups),
+        Err(error) if error.status == StatusCode::UNAUTHORIZED => {
+            port.console.sessions.end(cookie);
+            return without_session(&request);
+        }
+        Err(error) => return (error.status, error.detail).into_response(),
+    };
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        let (parts, body) = request.into_parts();
+        let Ok(body) = to_bytes(body, MAX_FORM_BYTES).await else {
+            let reason = "the form is larger than 2 MiB; use `torii apply`";
+            return (StatusCode::PAYLOAD_TOO_LARGE, reason).into_response();
+        };
+        if !session.is_csrf_token(&csrf_token(Body::from(body.clone())).await) {
+            let reason = "invalid CSRF token: go back and reload the page";
+            return (StatusCode::FORBIDDEN, reason).into_response();
+        }
+        request = Request::from_parts(parts, body.into());
+    }
+    let page = PageRequest {
+        console: port.console,
+        session,
+        rest,
+        can_write: torii_auth::check(&identity, Action::WriteResource(Access::Open)).is_ok(),
+        uri: request.uri().clone(),
+    };
+    request.extensions_mut().insert(page);
+    next.run(request).await
+}
+
+async fn csrf_token(body: Body) -> String {
+    #[derive(Deserialize)]
+    struct Fields {
+        csrf: String,
+    }
+    let request = Request::post("/").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+    let Ok(request) = request.body(body) else {
+        return String::new();
+    };
+    let form = Form::<Fields>::from_request(request, &()).await;
+    form.map(|form| form.0.csrf).unwrap_or_default()
+}
+
+fn without_session(request: &Request) -> Response {
+    let next = request
+        .uri()
+        .path_and_query()
+        .map_or("", |next| next.as_str());
+    if live::wants_events(request.headers()) {
+        StatusCode::UNAUTHORIZED.into_response()
+    } else if request.method() == Method::GET {
+        Redirect::to(&links::with_query("/gui/login", &[("next", next)])).into_response()
+    } else {
+        // The editor posts to its own URL, and restores its draft there after the login.
+        let next = if next.starts_with("/gui/edit") {
+            next
+        } else {
+            ""
+        };
+        let form = layout::login(
+            next,
+            Some("Your session has ended. Nothing was changed."),
+            false,
+        );
+        (StatusCode::UNAUTHORIZED, form).into_response()
+    }
+}

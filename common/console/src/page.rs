@@ -1,0 +1,189 @@
+//! What page handlers take and return. `live` turns the result into a document or an event.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{FromRequestParts, Query};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use maud::{Markup, html};
+use torii_api_types::problem::Parameter;
+use torii_resource::Mode;
+
+use crate::rest::LocalRestClient;
+use crate::session::ConsoleSession;
+use crate::view::widgets::{Tone, callout};
+use crate::{WebConsole, links};
+
+/// A request with a valid session.
+#[derive(Clone)]
+pub(crate) struct PageRequest {
+    pub(crate) console: WebConsole,
+    pub(crate) session: Arc<ConsoleSession>,
+    pub(crate) rest: LocalRestClient,
+    /// Selects the controls to show. The REST API decides what is allowed.
+    pub(crate) can_write: bool,
+    pub(crate) uri: Uri,
+}
+
+impl PageRequest {
+    fn query(&self) -> Vec<(String, String)> {
+        Query::try_from_uri(&self.uri).map_or_else(|_| Vec::new(), |Query(pairs)| pairs)
+    }
+
+    /// Returns a query parameter, or an empty string.
+    pub(crate) fn parameter(&self, name: &str) -> String {
+        let found = self.query().into_iter().find(|(key, _)| key == name);
+        found.map(|(_, value)| value).unwrap_or_default()
+    }
+
+    /// Returns a numeric query parameter, or 0.
+    pub(crate) fn number(&self, name: &str) -> usize {
+        self.parameter(name).parse::<u32>().unwrap_or(0) as usize
+    }
+
+    /// Returns the URL of this page with one parameter replaced. An empty value removes it.
+    pub(crate) fn url_with(&self, name: &str, value: &str) -> String {
+        let query = self.query();
+        let kept = query.iter().filter(|(key, _)| key != name);
+        let kept = kept.map(|(key, value)| (key.as_str(), value.as_str()));
+        links::with_query(
+            self.uri.path(),
+            &Vec::from_iter(kept.chain([(name, value)])),
+        )
+    }
+
+    pub(crate) fn mode(&self) -> &Mode {
+        &self.console.mode
+    }
+
+    pub(crate) fn is_zone(&self) -> bool {
+        *self.mode() != Mode::Global
+    }
+
+    /// Returns the hidden field that every POST form needs.
+    pub(crate) fn csrf_field(&self) -> Markup {
+        html! { input type="hidden" name="csrf" value=(self.session.csrf); }
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for PageRequest {
+    type Rejection = StatusCode;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, StatusCode> {
+        parts
+            .extensions
+            .get()
+            .cloned()
+            .ok_or(StatusCode::UNAUTHORIZED)
+    }
+}
+
+/// The result of a page handler.
+pub(crate) type PageResult = Result<ConsolePage, ConsoleError>;
+
+/// The content of a page, without the navigation.
+#[derive(Clone, Default)]
+pub(crate) struct ConsolePage {
+    pub(crate) title: String,
+    /// Labels and URLs of the pages above this one.
+    pub(crate) parents: Vec<(String, String)>,
+    /// Shown next to the title.
+    pub(crate) summary: Markup,
+    pub(crate) actions: Markup,
+    pub(crate) body: Markup,
+    /// The CLI command that gives the same information.
+    pub(crate) command: String,
+    /// Whether the page stays as it was loaded, because it is a form or is costly to render.
+    pub(crate) is_static: bool,
+    pub(crate) status: StatusCode,
+}
+
+impl ConsolePage {
+    pub(crate) fn new(title: impl Into<String>, command: impl Into<String>, body: Markup) -> Self {
+        Self {
+            title: title.into(),
+            command: command.into(),
+            body,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn below(mut self, label: impl Into<String>, url: impl Into<String>) -> Self {
+        self.parents.push((label.into(), url.into()));
+        self
+    }
+}
+
+impl IntoResponse for ConsolePage {
+    fn into_response(self) -> Response {
+        (self.status, Extension(self)).into_response()
+    }
+}
+
+/// A failure to show to the user, usually an error of the REST API.
+#[derive(Debug)]
+pub(crate) struct ConsoleError {
+    pub(crate) status: StatusCode,
+    pub(crate) title: String,
+    pub(crate) detail: String,
+    pub(crate) fields: Vec<Parameter>,
+}
+
+impl ConsoleError {
+    pub(crate) fn new(
+        status: StatusCode,
+        title: impl Into<String>,
+        detail: impl Into<String>,
+    ) -> Self {
+        Self {
+            status,
+            title: title.into(),
+            detail: detail.into(),
+            fields: Vec::new(),
+        }
+    }
+
+    pub(crate) fn not_found(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, "Not found", detail)
+    }
+
+    pub(crate) fn bad_request(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "Invalid request", detail)
+    }
+
+    pub(crate) fn internal(cause: impl Display) -> Self {
+        Self::new(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "Internal error",
+            cause.to_string(),
+        )
+    }
+
+    pub(crate) fn markup(&self) -> Markup {
+        let content = html! {
+            p { (self.detail) }
+            @for field in &self.fields {
+                p {
+                    @if let Some(resource) = &field.resource { strong { (resource) } " " }
+                    @if !field.field.is_empty() { code { (field.field) } " " }
+                    (field.reason)
+                }
+            }
+        };
+        callout(Tone::Bad, &self.title, &content)
+    }
+}
+
+impl IntoResponse for ConsoleError {
+    fn into_response(self) -> Response {
+        let title = self.status.canonical_reason().unwrap_or("Error");
+        let page = ConsolePage {
+            status: self.status,
+            ..ConsolePage::new(title, "", self.markup())
+        };
+        page.into_response()
+    }
+}

@@ -1,0 +1,348 @@
+//! Editing a resource: validation at the field, then the difference, then a conditional write.
+//!
+//! Every response to a rejected edit contains the user's text again.
+
+use axum::Form;
+use axum::http::header::{CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
+use axum::http::{Request, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use maud::{Markup, html};
+use serde::Deserialize;
+use torii_api_types::batch::AppliedBatch;
+use torii_resource::format::{FormatError, ReadOptions, from_text, universal};
+use torii_resource::{Document, Outcome, Resource, ResourceKey, Scope, Stamp};
+use torii_runtime::blocking_pool;
+
+use super::resource::{below_kind, to_revision};
+use crate::document::ResourceAddress;
+use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
+use crate::view::code;
+use crate::view::widgets::{Tone, callout, card, with_code};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct EditForm {
+    text: String,
+    /// The YAML and the ETag of the version that the user started from. Empty for a new resource.
+    base: String,
+    etag: String,
+    /// `apply`, or anything else to review.
+    action: String,
+}
+
+struct FieldError {
+    /// From 1, or 0 if the error is not about one line.
+    line: u64,
+    field: String,
+    reason: String,
+}
+
+/// Why an edit was not stored.
+enum Feedback {
+    None,
+    Invalid(StatusCode, Vec<FieldError>),
+    /// Another user's change, as a difference.
+    Conflict(Markup),
+    Reviewed(AppliedBatch),
+}
+
+fn invalid(status: StatusCode, line: u64, reason: String) -> Feedback {
+    Feedback::Invalid(
+        status,
+        vec![FieldError {
+            line,
+            field: String::new(),
+            reason,
+        }],
+    )
+}
+
+fn require_writer(request: &PageRequest) -> Result<(), ConsoleError> {
+    let detail = "editing requires a user token with the group mesh-system:admin";
+    request
+        .can_write
+        .then_some(())
+        .ok_or_else(|| ConsoleError::new(StatusCode::FORBIDDEN, "Access denied", detail))
+}
+
+pub(super) async fn open(request: PageRequest) -> PageResult {
+    require_writer(&request)?;
+    let address = ResourceAddress::from_request(&request)?;
+    let mut form = EditForm::default();
+    if address.name.is_empty() {
+        let mesh = if address.kind.scope == Scope::Mesh {
+            "mesh: default\n"
+        } else {
+            ""
+        };
+        form.text = format!("type: {}\n{mesh}name: \n", address.kind.name);
+    } else {
+        let stored = address.read(&request, "").await?;
+        if stored.is_masked {
+            let detail = format!(
+                "the console does not show secrets; run {}",
+                address.command("edit")
+            );
+            return Err(ConsoleError::bad_request(detail));
+        }
+        (form.text, form.base, form.etag) = (stored.yaml.clone(), stored.yaml, stored.etag);
+    }
+    Ok(render(&request, &address, &form, &Feedback::None))
+}
+
+pub(super) async fn submit(
+    request: PageRequest,
+    Form(mut form): Form<EditForm>,
+) -> Result<Response, ConsoleError> {
+    require_writer(&request)?;
+    let address = ResourceAddress::from_request(&request)?;
+    // Browsers send line breaks as CRLF.
+    (form.text, form.base) = (
+        form.text.replace("\r\n", "\n"),
+        form.base.replace("\r\n", "\n"),
+    );
+    Ok(match process(&request, &address, &mut form).await {
+        Ok(applied) => applied,
+        Err(feedback) => render(&request, &address, &form, &feedback).into_response(),
+    })
+}
+
+async fn process(
+    request: &PageRequest,
+    address: &ResourceAddress,
+    form: &mut EditForm,
+) -> Result<Response, Feedback> {
+    let text = form.text.clone();
+    let parsed = blocking_pool::run(text.len(), move || parse(&text)).await;
+    let document = parsed
+        .map_err(|error| invalid(StatusCode::SERVICE_UNAVAILABLE, 0, error.to_string()))??;
+    let (key, is_new) = (&document.resource.key, address.name.is_empty());
+    let name_line = document.location_of("name").line;
+    if !is_new && *key != ResourceKey::new(address.kind.name, &address.mesh, &address.name) {
+        let reason = "the type, mesh and name cannot change; create a new resource instead";
+        return Err(invalid(
+            StatusCode::BAD_REQUEST,
+            name_line,
+            reason.to_owned(),
+        ));
+    }
+    let error = if form.action == "apply" {
+        match apply(request, &document, (!is_new).then_some(&form.etag)).await {
+            Ok(applied) => return Ok(applied),
+            Err(error) => error,
+        }
+    } else {
+        let dry_run =
+            Request::put("/torii/resources?dryRun=true").header(CONTENT_TYPE, "application/yaml");
+        match request
+            .rest
+            .call::<AppliedBatch>(dry_run, form.text.clone())
+            .await
+        {
+            Ok((_, batch))
+                if is_new && batch.documents.iter().any(|change| change.before.is_some()) =>
+            {
+                let reason = format!("{key} already exists; choose another name, or edit it");
+                return Err(invalid(StatusCode::CONFLICT, name_line, reason));
+            }
+            Ok((_, batch)) => {
+                return Err(conflict(request, address, form)
+                    .await
+                    .unwrap_or(Feedback::Reviewed(batch)));
+            }
+            Err(error) => error,
+        }
+    };
+    if error.status == StatusCode::PRECONDITION_FAILED
+        && let Some(conflict) = conflict(request, address, form).await
+    {
+        return Err(conflict);
+    }
+    if error.fields.is_empty() {
+        return Err(invalid(
+            error.status,
+            0,
+            format!("{}: {}", error.title, error.detail),
+        ));
+    }
+    let errors = error.fields.into_iter().map(|parameter| FieldError {
+        line: document.location_of(&parameter.field).line,
+        field: parameter.field,
+        reason: parameter.reason,
+    });
+    Err(Feedback::Invalid(error.status, errors.collect()))
+}
+
+fn parse(text: &str) -> Result<Document, Feedback> {
+    let options = ReadOptions {
+        lines: true,
+        ..ReadOptions::default()
+    };
+    match from_text(text, "", &options).map(<[Document; 1]>::try_from) {
+        Ok(Ok([document])) => Ok(document),
+        Ok(Err(_)) => {
+            let reason = "the text must be exactly one resource; for several, use `torii apply`";
+            Err(invalid(StatusCode::BAD_REQUEST, 0, reason.to_owned()))
+        }
+        Err(FormatError::Syntax { line, message, .. }) => {
+            // The other lines quote the source.
+            let reason = message.lines().next().unwrap_or_default();
+            Err(invalid(StatusCode::BAD_REQUEST, line, reason.to_owned()))
+        }
+        Err(FormatError::Invalid(documents)) => {
+            let errors = documents.iter().flat_map(|document| {
+                document
+                    .violations
+                    .iter()
+                    .enumerate()
+                    .map(|(index, violation)| FieldError {
+                        line: document.lines.get(index).map_or(0, |line| (*line).into()),
+                        field: violation.field.clone(),
+                        reason: violation.reason.clone(),
+                    })
+            });
+            Err(Feedback::Invalid(StatusCode::BAD_REQUEST, errors.collect()))
+        }
+    }
+}
+
+/// Writes the resource if it still has `etag` or, without one, if it does not exist.
+async fn apply(
+    request: &PageRequest,
+    document: &Document,
+    etag: Option<&String>,
+) -> Result<Response, ConsoleError> {
+    let parsed = &document.resource;
+    let body = universal::to_json(&Resource {
+        key: parsed.key.clone(),
+        labels: parsed.labels.clone(),
+        spec: parsed.spec.clone(),
+        created: Stamp::default(),
+        modified: Stamp::default(),
+    });
+    let target = ResourceAddress {
+        kind: &parsed.kind.descriptor,
+        mesh: parsed.key.mesh.clone(),
+        name: parsed.key.name.clone(),
+    };
+    let put = match etag {
+        Some(etag) => Request::put(target.path()).header(IF_MATCH, etag),
+        None => Request::put(target.path()).header(IF_NONE_MATCH, "*"),
+    };
+    let response = request
+        .rest
+        .send(put, body.map_err(ConsoleError::internal)?.to_string())
+        .await?;
+    Ok(to_revision(response.headers()).into_response())
+}
+
+/// Returns what changed since the user started, if anything. The edit then continues from the stored
+/// version, so that the next review shows what it would overwrite.
+async fn conflict(
+    request: &PageRequest,
+    address: &ResourceAddress,
+    form: &mut EditForm,
+) -> Option<Feedback> {
+    let stored = address
+        .read(request, "")
+        .await
+        .ok()
+        .filter(|stored| stored.etag != form.etag)?;
+    let differences = html! {
+        div.columns {
+            (card("Their change", &html! { span.muted { "revision " (stored.etag.trim_matches('"')) } }, &code::diff(&form.base, &stored.yaml)))
+            (card("Your change", &html! {}, &code::diff(&form.base, &form.text)))
+        }
+    };
+    (form.base, form.etag) = (stored.yaml, stored.etag);
+    Some(Feedback::Conflict(differences))
+}
+
+fn render(
+    request: &PageRequest,
+    address: &ResourceAddress,
+    form: &EditForm,
+    feedback: &Feedback,
+) -> ConsolePage {
+    let (status, errors) = match feedback {
+        Feedback::Invalid(status, errors) => (*status, &errors[..]),
+        Feedback::Conflict(_) => (StatusCode::CONFLICT, &[][..]),
+        Feedback::None | Feedback::Reviewed(_) => (StatusCode::OK, &[][..]),
+    };
+    let is_new = address.name.is_empty();
+    let cancel = address.url(if is_new {
+        "/gui/resources"
+    } else {
+        "/gui/resource"
+    });
+    let body = html! {
+        form #editor method="post" data-fresh[matches!(feedback, Feedback::None)] {
+            (request.csrf_field())
+            input type="hidden" name="etag" value=(form.etag);
+            input type="hidden" name="base" value=(form.base);
+            div #feedback { (render_feedback(feedback)) }
+            p #restored hidden { "Your unsaved edit was restored. Cancel discards it." }
+            div.card.editor {
+                // The lines under the transparent text area carry the numbers and the errors.
+                div.code.numbered aria-hidden="true" {
+                    @for (text, line) in form.text.split('\n').zip(1..) {
+                        @let reasons = Vec::from_iter(errors.iter().filter(|error| error.line == line).map(|error| error.reason.as_str()));
+                        div data-error=[(!reasons.is_empty()).then(|| reasons.join("; "))] { (text) }
+                    }
+                }
+                // HTML drops the first line break of a text area.
+                textarea name="text" aria-label="YAML" wrap="off" spellcheck="false" autocapitalize="off"
+                    aria-describedby="feedback" aria-invalid=[(!errors.is_empty()).then_some("true")] { "\n" (form.text) }
+            }
+            div.buttons {
+                button.primary[!matches!(feedback, Feedback::Reviewed(_))] name="action" value="review" { "Review changes" }
+                a.button href=(cancel) data-discard { "Cancel" }
+            }
+        }
+    };
+    let (title, command) = match is_new {
+        true => ("New resource".to_owned(), "torii apply -f FILE".to_owned()),
+        false => (format!("Edit {}", address.name), address.command("edit")),
+    };
+    let page = ConsolePage {
+        status,
+        is_static: true,
+        ..ConsolePage::new(title, command, body)
+    };
+    below_kind(page, address)
+}
+
+fn render_feedback(feedback: &Feedback) -> Markup {
+    html! {
+        @match feedback {
+            Feedback::None => {}
+            Feedback::Invalid(status, errors) => {
+                @let title = if status.is_server_error() { "The change was not confirmed" } else { "Nothing was stored" };
+                (callout(Tone::Bad, title, &html! {
+                    @for error in errors {
+                        p {
+                            @if error.line > 0 { button.link type="button" data-line=(error.line) { "Line " (error.line) } " " }
+                            @if !error.field.is_empty() { code { (error.field) } " " }
+                            (with_code(&error.reason))
+                        }
+                    }
+                }))
+            }
+            Feedback::Conflict(differences) => {
+                (callout(Tone::Warn, "Someone else changed this resource", &html! {
+                    p { "Nothing was stored. Add their change to your text below, and review it again." }
+                }))
+                (differences)
+            }
+            Feedback::Reviewed(batch) => div #review {
+                @for warning in &batch.warnings { (callout(Tone::Warn, "Warning", &html! { p { (with_code(warning)) } })) }
+                @if batch.documents.iter().all(|change| change.outcome == Outcome::Unchanged) {
+                    (callout(Tone::Neutral, "Nothing to apply", &html! { p { "The text is the same as the stored resource." } }))
+                } @else {
+                    @for change in &batch.documents { (code::change(change)) }
+                    div.buttons { button.primary name="action" value="apply" { "Apply" } span.muted { "The change is valid. Nothing is stored until you apply it." } }
+                }
+            },
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! Explain: what happens to this request?
+
+use axum::Form;
+use axum::extract::Query;
+use axum::http::Request;
+use axum::response::{IntoResponse as _, Redirect, Response};
+use maud::{Markup, html};
+use serde::Deserialize;
+use torii_api_types::explain::{
+    Choice, EditTrace, ExplainRequest, Explanation, Forwarded, GatewayRequest, GatewaySelector,
+    RequestOutcome, RouteChoice,
+};
+
+use super::routes::{backend_name, endpoints};
+use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
+use crate::view::widgets::{Tone, callout, card, empty};
+use crate::{fleet, links};
+
+const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
+/// Number of candidates that are listed at each step.
+const MAX_CANDIDATES: usize = 20;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ExplainForm {
+    url: String,
+    method: String,
+    /// `MESH/NAME`, or empty if there is only one.
+    gateway: String,
+    zone: String,
+    /// One `NAME: VALUE` per line.
+    headers: String,
+}
+
+pub(super) async fn page(request: PageRequest, Query(form): Query<ExplainForm>) -> PageResult {
+    let status = request.rest.status().await?;
+    let result = match form.url.is_empty() {
+        true => {
+            html! { section.card { (empty("Enter the URL of a request", "The gateway's configuration is evaluated. No request is sent.")) } }
+        }
+        false => explain(&request, &form).await.map_or_else(
+            |error| error.markup(),
+            |explanation| render(&explanation, &form.zone),
+        ),
+    };
+    let body = html! {
+        form.card.explain method="post" action="/gui/explain" {
+            (request.csrf_field())
+            label { "Method" select name="method" { @for method in METHODS { option selected[method == form.method] { (method) } } } }
+            label.wide { "URL" input name="url" value=(form.url) placeholder="http://foo.example.com:8080/api" required; }
+            label {
+                "Gateway"
+                select name="gateway" {
+                    @for gateway in fleet::gateways(&status.zones) {
+                        @let name = format!("{}/{}", gateway.mesh, gateway.name);
+                        option selected[name == form.gateway] { (name) }
+                    }
+                }
+            }
+            label {
+                "Zone"
+                select name="zone" {
+                    option value="" { "Any" }
+                    @for zone in &status.zones { option selected[zone.name == form.zone] { (zone.name) } }
+                }
+            }
+            label.headers { "Headers, one per line" textarea name="headers" rows="2" placeholder="x-canary: true" spellcheck="false" { (form.headers) } }
+            button.primary { "Explain" }
+        }
+        (result)
+    };
+    let (mesh, gateway) = form.gateway.split_once('/').unwrap_or_default();
+    let mut words = vec![
+        "torii",
+        "explain",
+        if form.url.is_empty() {
+            "URL"
+        } else {
+            &form.url
+        },
+    ];
+    let flags = [
+        ("--method", &*form.method),
+        ("--mesh", mesh),
+        ("--gateway", gateway),
+        ("--zone", &form.zone),
+    ];
+    let flags = flags
+        .into_iter()
+        .chain(form.headers.lines().map(|line| ("--header", line)));
+    words.extend(
+        flags
+            .filter(|(_, value)| !value.is_empty())
+            .flat_map(<[&str; 2]>::from),
+    );
+    Ok(ConsolePage {
+        is_static: true,
+        ..ConsolePage::new("Explain", links::command(&words), body)
+    })
+}
+
+/// Redirects to a URL that can be shared, unless there are headers, which can hold credentials.
+pub(super) async fn submit(request: PageRequest, Form(form): Form<ExplainForm>) -> Response {
+    if !form.headers.trim().is_empty() {
+        return page(request, Query(form)).await.into_response();
+    }
+    let query = [
+        ("url", &*form.url),
+        ("method", &form.method),
+        ("gateway", &form.gateway),
+        ("zone", &form.zone),
+    ];
+    Redirect::to(&links::with_query("/gui/explain", &query)).into_response()
+}
+
+async fn explain(user: &PageRequest, form: &ExplainForm) -> Result<Explanation, ConsoleError> {
+    let request = GatewayRequest::get(form.url.trim());
+    let mut request = request.map_err(|error| ConsoleError::bad_request(error.to_string()))?;
+    if !form.method.is_empty() {
+        request.method.clone_from(&form.method);
+    }
+    for (line, number) in form
+        .headers
+        .lines()
+        .zip(1..)
+        .filter(|(line, _)| !line.trim().is_empty())
+    {
+        let invalid = || {
+            ConsoleError::bad_request(format!(
+                "invalid header in line {number}: write it as NAME: VALUE"
+            ))
+        };
+        let (name, value) = line.split_once(':').ok_or_else(invalid)?;
+        match name.trim() {
+            name if name.eq_ignore_ascii_case("host") => {
+                value.trim().clone_into(&mut request.authority)
+            }
+            name => request
+                .headers
+                .push((name.to_owned(), value.trim().to_owned())),
+        }
+    }
+    let (mesh, gateway) = form.gateway.split_once('/').unzip();
+    let selector = GatewaySelector {
+        mesh: mesh.map(str::to_owned),
+        gateway: gateway.map(str::to_owned),
+        proxy: None,
+    };
+    let body = serde_json::to_string(&ExplainRequest { selector, request })
+        .map_err(ConsoleError::internal)?;
+    let post = Request::post(links::with_query("/torii/explain", &[("zone", &form.zone)]));
+    Ok(user.rest.call(post, body).await?.1)
+}
+
+fn render(explanation: &Explanation, zone: &str) -> Markup {
+    let outcome = &explanation.outcome;
+    let backends = Vec::from_iter(outcome.backends().iter().map(backend_name)).join(", ");
+    let (title, detail) = match outcome {
+        RequestOutcome::Closed { reason } => {
+            ("The connection is closed".to_owned(), reason.clone())
+        }
+        RequestOutcome::NotServed { reason } => (
+            "The configuration is not in effect".to_owned(),
+            reason.clone(),
+        ),
+        RequestOutcome::Answered(reply) => {
+            let location = reply
+                .location
+                .as_ref()
+                .map(|location| format!(" (Location: {location})"));
+            (
+                format!("The gateway responds with {}", reply.status),
+                reply.reason.clone() + &location.unwrap_or_default(),
+            )
+        }
+        RequestOutcome::Forwarded(to) => (
+            format!("Forwarded to {backends}"),
+            format!("The backend receives {}{}", to.host, to.path),
+        ),
+        RequestOutcome::Connected { .. } => (format!("Connected to {backends}"), String::new()),
+        RequestOutcome::Unknown => (
+            "Unknown outcome".to_owned(),
+            "The zone runs a later version of Torii.".to_owned(),
+        ),
+    };
+    let choice = |route: &RouteChoice| Choice {
+        name: format!("{} · {}, rule {}", route.condition, route.route, route.rule),
+        reason: route.reason.clone(),
+    };
+    let route = (
+        explanation.route.chosen.as_ref().map(choice),
+        Vec::from_iter(explanation.route.others.iter().map(choice)),
+    );
+    let steps = html! {
+        ol.steps {
+            (step("Listener", explanation.listener.chosen.as_ref(), &explanation.listener.others))
+            (step("Filter chain", explanation.filter_chain.chosen.as_ref(), &explanation.filter_chain.others))
+            (step("Host", explanation.virtual_host.chosen.as_ref(), &explanation.virtual_host.others))
+            (step("Route", route.0.as_ref(), &route.1))
+            @if let RequestOutcome::Forwarded(forwarded) = outcome { li.good { h3 { "Filters and limits" } div { (limits(forwarded)) } } }
+            @for backend in outcome.backends() {
+                li class=(if backend.problem.is_some() { "bad" } else { "good" }) {
+                    h3 { "Backend" }
+                    div {
+                        p { strong { (backend_name(backend)) } " " span.muted { (format!("{:.0}% of requests", backend.percentage)) } }
+                        (endpoints(backend, if zone.is_empty() { "local" } else { zone }))
+                    }
+                }
+            }
+        }
+    };
+    html! {
+        (callout(if outcome.is_served() { Tone::Good } else { Tone::Bad }, &title, &html! { p { (detail) } }))
+        (card("Path through the gateway", &html! { span.muted { "proxy " (explanation.proxy) } }, &steps))
+        @if !explanation.notes.is_empty() {
+            (card("Notes", &html! {}, &html! { @for note in explanation.notes.iter().take(MAX_CANDIDATES) { p.padded { (note) } } }))
+        }
+    }
+}
+
+fn step(title: &str, chosen: Option<&Choice>, others: &[Choice]) -> Markup {
+    html! {
+        @if chosen.is_some() || !others.is_empty() {
+            li class=(if chosen.is_some() { "good" } else { "bad" }) {
+                h3 { (title) }
+                div {
+                    @match chosen {
+                        Some(chosen) => p { strong { (chosen.name) } " " span.muted { (chosen.reason) } },
+                        None => p { strong { "Nothing matches" } },
+                    }
+                    @for other in others.iter().take(MAX_CANDIDATES) { p.muted { "Not " (other.name) ": " (other.reason) } }
+                    @if others.len() > MAX_CANDIDATES { p.muted { "and " (others.len() - MAX_CANDIDATES) " more" } }
+                }
+            }
+        }
+    }
+}
+
+fn limits(forwarded: &Forwarded) -> Markup {
+    let limits = &forwarded.limits;
+    let retries = (limits.retries > 0)
+        .then(|| format!("{} on {}", limits.retries, limits.retry_on.join(", ")));
+    let mirror = forwarded
+        .mirror
+        .as_ref()
+        .map(|mirror| format!("{}% to {}", mirror.percentage, mirror.service));
+    let values = [
+        ("Request timeout", &limits.request_timeout),
+        ("Connect timeout", &limits.connect_timeout),
+        ("Retries", &retries),
+        ("Rate limit", &limits.rate),
+        ("Faults", &limits.faults),
+        ("Mirror", &mirror),
+    ];
+    let edits = |side: &str, edits: &[EditTrace]| {
+        html! {
+            @for edit in edits {
+                p { span.muted { (side) " header " } (format!("{:?} ", edit.kind).to_lowercase()) code { (edit.name) @if let Some(value) = &edit.value { ": " (value) } } }
+            }
+        }
+    };
+    html! {
+        @for (name, value) in values { @if let Some(value) = value { p { span.muted { (name) " " } (value) } } }
+        (edits("Request", &forwarded.request_edits))
+        (edits("Response", &forwarded.response_edits))
+        @for line in limits.upstream.iter().chain(&limits.set_by) { p.muted { (line) } }
+    }
+}

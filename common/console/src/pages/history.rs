@@ -1,0 +1,290 @@
+//! History: who changed what, where it is served, and undo.
+
+use axum::http::{Request, StatusCode};
+use axum::response::Redirect;
+use futures::StreamExt as _;
+use maud::{Markup, html};
+use torii_api_types::audit::AuditPage;
+use torii_api_types::batch::AppliedBatch;
+use torii_api_types::status::{PropagationStatus, ReportedZone};
+use torii_resource::audit::AuditRecord;
+
+use super::resource::to_revision;
+use crate::fleet::{self, StateLabel};
+use crate::links;
+use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
+use crate::view::code;
+use crate::view::widgets::{self, PAGE_SIZE, Tone, badge, callout, card, empty, paged, time};
+
+/// Revisions per request to the audit log, which is its largest page.
+const WINDOW: u64 = 1000;
+/// Number of windows that are searched for one page of the list.
+const MAX_WINDOWS: usize = 10;
+
+async fn audit(
+    request: &PageRequest,
+    after: u64,
+    through: u64,
+) -> Result<Vec<AuditRecord>, ConsoleError> {
+    let path = format!(
+        "/torii/audit?after={after}&size={}&consistency=stale",
+        through - after
+    );
+    let mut page: AuditPage = request.rest.get(&path).await?;
+    page.records.retain(|record| record.revision.0 <= through);
+    Ok(page.records)
+}
+
+pub(super) async fn list(request: PageRequest) -> PageResult {
+    let search = request.parameter("q");
+    let latest = request.rest.status().await?.revision;
+    let lookup = html! {
+        form.search action="/gui/revision" { input name="number" type="number" min="1" max=(latest) placeholder="Go to revision" aria-label="Go to revision" required; }
+    };
+    if !request.can_write {
+        let advice = format!(
+            "The audit log names users and tokens. You can open any revision by its number, up to {latest}."
+        );
+        return Ok(ConsolePage {
+            actions: lookup,
+            ..ConsolePage::new(
+                "History",
+                "torii audit",
+                html! { section.card { (empty("Only administrators can list the history", &advice)) } },
+            )
+        });
+    }
+    let is_all = request.parameter("by") == "all";
+    let mut through = request
+        .parameter("through")
+        .parse()
+        .unwrap_or(latest)
+        .min(latest);
+    let mut records = Vec::new();
+    for _ in 0..MAX_WINDOWS {
+        if through == 0 || records.len() > PAGE_SIZE {
+            break;
+        }
+        let after = through.saturating_sub(WINDOW);
+        records.extend(
+            audit(&request, after, through)
+                .await?
+                .into_iter()
+                .rev()
+                .filter(|record| {
+                    (is_all || record.by.starts_with("user "))
+                        && (record.by.contains(&search)
+                            || record.affects(|key| key.to_string().contains(&search)))
+                }),
+        );
+        through = after;
+    }
+    let older = records
+        .get(PAGE_SIZE)
+        .map_or(through, |record| record.revision.0);
+    let body = html! {
+        section.card {
+            header {
+                (widgets::tabs(&request, "by", &[("", "By users"), ("all", "Everything")]))
+                (widgets::search(&request, "Author or resource", &["by"]))
+            }
+            @if records.is_empty() {
+                (empty("No changes found", "Each write creates a revision that you can inspect and undo here."))
+            } @else {
+                table {
+                    thead { tr { th { "Revision" } th { "Changes" } th { "Author" } th.number { "Time" } } }
+                    tbody {
+                        @for record in records.iter().take(PAGE_SIZE) {
+                            tr {
+                                th scope="row" { a href=(links::revision(record.revision.0)) { "Revision " (record.revision.0) } }
+                                td {
+                                    @for change in record.changes.iter().take(3) {
+                                        div { span.chip { (format!("{:?}", change.outcome)) } " " (widgets::shorten(&change.key.to_string(), 90)) }
+                                    }
+                                    @if record.changes.len() > 3 { small { "and " (record.changes.len() - 3) " more" } }
+                                    (record.note)
+                                }
+                                td { (author(record)) }
+                                td.number { (time(record.time)) }
+                            }
+                        }
+                    }
+                }
+            }
+            @if older > 0 { div.pager { a.button href=(request.url_with("through", &older.to_string())) { "Older" } } }
+        }
+    };
+    Ok(ConsolePage {
+        actions: lookup,
+        ..ConsolePage::new("History", "torii audit", body)
+    })
+}
+
+fn author(record: &AuditRecord) -> &str {
+    match record.by.as_str() {
+        "" => "control plane",
+        by => by.strip_prefix("user ").unwrap_or(by),
+    }
+}
+
+fn requested_revision(request: &PageRequest) -> Result<u64, ConsoleError> {
+    let number = request
+        .parameter("number")
+        .parse()
+        .ok()
+        .filter(|number| *number > 0);
+    number.ok_or_else(|| ConsoleError::bad_request("invalid revision: must be a number from 1"))
+}
+
+pub(super) async fn revision(request: PageRequest) -> PageResult {
+    let number = requested_revision(&request)?;
+    let changes: AppliedBatch = request
+        .rest
+        .get(&format!("/torii/changes/{number}"))
+        .await?;
+    let record = match request.can_write {
+        true => audit(&request, number - 1, number).await?.pop(),
+        false => None,
+    };
+    let (state, receipt) = delivery(&request, number).await?;
+    let (shown, pager) = paged(&request, "offset", 10, &changes.documents);
+    let body = html! {
+        (card("Delivery", &html! {}, &receipt))
+        @for change in shown { (code::change(change)) }
+        @if changes.documents.is_empty() { section.card { (empty("No resources to show", "This revision changed only internal records, or resources that you cannot read.")) } }
+        (pager)
+    };
+    let page = ConsolePage {
+        summary: html! {
+            (badge(state))
+            @if let Some(record) = &record { span.muted { "by " (author(record)) ", " (time(record.time)) } }
+        },
+        actions: html! { @if request.can_write && !shown.is_empty() { a.button href={ "/gui/undo?number=" (number) } { "Undo" } } },
+        ..ConsolePage::new(
+            format!("Revision {number}"),
+            format!("torii audit --after {} --limit 1", number - 1),
+            body,
+        )
+    };
+    Ok(page.below("History", "/gui/history"))
+}
+
+/// Returns how far a revision has got, in total and in each zone.
+async fn delivery(
+    request: &PageRequest,
+    number: u64,
+) -> Result<(StateLabel, Markup), ConsoleError> {
+    // A zone's proxies count in revisions of the global control plane. One that is in sync has
+    // everything that the zone has stored.
+    let (zones, position) = if request.is_zone() {
+        (request.rest.status().await?.zones, None)
+    } else {
+        let stream = request
+            .rest
+            .send(
+                Request::get(format!("/torii/propagation/{number}")),
+                String::new(),
+            )
+            .await?;
+        let line = stream
+            .into_body()
+            .into_data_stream()
+            .next()
+            .await
+            .and_then(Result::ok);
+        let status: PropagationStatus =
+            serde_json::from_slice(&line.unwrap_or_default()).map_err(ConsoleError::internal)?;
+        (status.zones, Some((status.epoch, number)))
+    };
+    let mut zones = Vec::from_iter(
+        zones
+            .iter()
+            .map(|zone| (zone_delivery(zone, position), zone)),
+    );
+    zones.sort_by_key(|((tone, _), _)| std::cmp::Reverse(*tone));
+    let total = match zones.first().map(|((tone, _), _)| *tone) {
+        Some(Tone::Good) => (Tone::Good, "Served everywhere"),
+        Some(Tone::Neutral) | None => (Tone::Neutral, "Stored"),
+        Some(Tone::Warn) => (Tone::Warn, "In progress"),
+        Some(tone) => (tone, "Not confirmed everywhere"),
+    };
+    let (shown, pager) = paged(request, "zones", 10, &zones);
+    let table = html! {
+        @if zones.is_empty() { (empty("No zone has connected", "Zones receive this revision when they connect.")) }
+        table.receipt { tbody {
+            @for (state, zone) in shown {
+                tr data-zone=(zone.name) {
+                    th scope="row" { a href=(links::zone(&zone.name)) { (zone.name) } }
+                    td { (badge(*state)) }
+                    td {
+                        @if state.0 == Tone::Unknown { (widgets::data_age(zone)) } @else {
+                            (zone.proxies.iter().filter(|proxy| proxy.is_serving()).count()) " of " (zone.proxies.len()) " proxies confirmed"
+                            @for rejection in zone.proxies.iter().flat_map(|proxy| &proxy.rejections).take(1) { small { (rejection.message) } }
+                        }
+                    }
+                }
+            }
+        } }
+        (pager)
+    };
+    Ok((total, table))
+}
+
+/// `position` is the epoch and the revision, or `None` if the zone is the responding one.
+fn zone_delivery(zone: &ReportedZone, position: Option<(u64, u64)>) -> StateLabel {
+    match position {
+        Some(_) if !zone.reports_proxies() => (Tone::Unknown, "Unknown"),
+        Some((epoch, revision)) if !zone.has_revision(epoch, revision) => {
+            (Tone::Warn, "Not stored yet")
+        }
+        _ if zone.proxies.is_empty() => (Tone::Neutral, "Stored"),
+        _ => fleet::group_state(&Vec::from_iter(&zone.proxies)),
+    }
+}
+
+pub(super) async fn confirm_undo(request: PageRequest) -> PageResult {
+    let number = requested_revision(&request)?;
+    let preview = request
+        .rest
+        .call::<AppliedBatch>(
+            Request::post(format!("/torii/undo/{number}?dryRun=true")),
+            String::new(),
+        )
+        .await;
+    let back = html! { a.button href=(links::revision(number)) { "Cancel" } };
+    let body = html! {
+        @match preview {
+            Err(error) if error.status == StatusCode::CONFLICT => { (error.markup()) div.buttons { (back) } }
+            preview => {
+                @let (_, batch) = preview?;
+                @let (shown, pager) = paged(&request, "offset", 10, &batch.documents);
+                @for warning in &batch.warnings { (callout(Tone::Warn, "Warning", &html! { p { (warning) } })) }
+                @for change in shown { (code::change(change)) }
+                (pager)
+                @if batch.documents.is_empty() { (callout(Tone::Neutral, "This revision is already undone", &html! {})) }
+                form.buttons method="post" {
+                    (request.csrf_field())
+                    @if !batch.documents.is_empty() { button.primary { "Undo revision " (number) } }
+                    (back)
+                    span.muted { "Undoing creates a new revision, which can itself be undone." }
+                }
+            }
+        }
+    };
+    let page = ConsolePage {
+        is_static: true,
+        ..ConsolePage::new(
+            format!("Undo revision {number}?"),
+            format!("torii undo {number} --wait"),
+            body,
+        )
+    };
+    Ok(page.below("History", "/gui/history"))
+}
+
+pub(super) async fn undo(request: PageRequest) -> Result<Redirect, ConsoleError> {
+    let post = Request::post(format!("/torii/undo/{}", requested_revision(&request)?));
+    Ok(to_revision(
+        request.rest.send(post, String::new()).await?.headers(),
+    ))
+}

@@ -1,0 +1,154 @@
+//! Overview: is anything wrong?
+
+use std::cmp::Reverse;
+
+use maud::{Markup, html};
+use torii_api_types::status::Status;
+use torii_api_types::traffic::TrafficReport;
+
+use crate::page::{ConsolePage, PageRequest, PageResult};
+use crate::view::widgets::{self, Tone, badge, card, count, empty, paged, time};
+use crate::{fleet, links, traffic};
+
+const GRID_ZONES: usize = 10;
+const GRID_GATEWAYS: usize = 4;
+
+pub(super) async fn page(request: PageRequest) -> PageResult {
+    let status = request.rest.status().await?;
+    let totals = traffic::read(&request, &[("history", "true")]).await?;
+    let by_zone = traffic::read(&request, &[("byZone", "true")]).await?;
+    let errors = status
+        .problems
+        .iter()
+        .filter(|problem| problem.is_error())
+        .count();
+    let state = match (errors, status.problems.len()) {
+        _ if status.zones.is_empty() && errors == 0 => (Tone::Neutral, "No zones yet"),
+        (0, 0) => (Tone::Good, "No problems"),
+        (0, _) => (Tone::Warn, "Warnings"),
+        _ => (Tone::Bad, "Needs attention"),
+    };
+    let proxies = status.zones.iter().map(|zone| zone.proxies.len()).sum();
+    let body = html! {
+        (widgets::problems(&request, &Vec::from_iter(&status.problems)))
+        (traffic::tiles(&totals))
+        (grid(&request, &status, &by_zone))
+        div.columns { (members(&status)) (expirations(&status)) }
+    };
+    Ok(ConsolePage {
+        summary: badge(state),
+        actions: html! {
+            span.muted {
+                (count(status.zones.len(), "zone", "zones")) " · " (count(proxies, "proxy", "proxies")) " · "
+                a href="/gui/history" { "revision " (status.revision) }
+            }
+        },
+        ..ConsolePage::new("Overview", "torii status", body)
+    })
+}
+
+/// Renders the state of each gateway in each zone, worst first.
+fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Markup {
+    let mut zones = Vec::from_iter(
+        status
+            .zones
+            .iter()
+            .map(|zone| (fleet::zone_state(status, zone), zone)),
+    );
+    zones.sort_by_key(|((tone, _), _)| Reverse(*tone));
+    let mut all_gateways = fleet::gateways(&status.zones);
+    all_gateways.sort_by_cached_key(|gateway| Reverse(gateway.state().0));
+    let gateways = &all_gateways[..all_gateways.len().min(GRID_GATEWAYS)];
+    let (zones, pager) = paged(request, "zones", GRID_ZONES, &zones);
+    let table = html! {
+        @if status.zones.is_empty() {
+            (empty("No zone has connected", "Run `torii generate zone-token --zone NAME`, and then `torii zone run` with that token."))
+        } @else {
+            table.grid {
+                thead { tr {
+                    th { "Zone" }
+                    @for gateway in gateways {
+                        th { a href=(links::gateway(gateway.mesh, &gateway.name, "")) { (gateway.name) } " " span.muted { (gateway.mesh) } }
+                    }
+                } }
+                tbody {
+                    @for (state, zone) in zones {
+                        tr data-zone=(zone.name) {
+                            th scope="row" {
+                                div.inline { a href=(links::zone(&zone.name)) { (zone.name) } (badge(*state)) }
+                                small {
+                                    @if fleet::is_reporting(status, zone) { "revision " (zone.revision) } @else { (widgets::data_age(zone)) }
+                                }
+                            }
+                            @for gateway in gateways {
+                                @let row = report.rows.iter().find(|row| {
+                                    row.key.zone.as_ref() == Some(&zone.name) && row.key.mesh == gateway.mesh && row.key.gateway == gateway.name
+                                });
+                                @match gateway.zones.get(zone.name.as_str()) {
+                                    None if fleet::is_reporting(status, zone) => td.muted { "Not deployed" },
+                                    None => td.muted { "Unknown" },
+                                    Some(proxies) => td {
+                                        @let (tone, label) = fleet::group_state(proxies);
+                                        a class={ "cell " (tone.class()) } href=(links::gateway(gateway.mesh, &gateway.name, &zone.name)) {
+                                            strong { (tone.symbol()) (label) }
+                                            @if tone == Tone::Unknown {
+                                                span { "traffic unknown" }
+                                            } @else {
+                                                span {
+                                                    (proxies.iter().filter(|proxy| proxy.is_serving()).count()) "/" (proxies.len())
+                                                    " at revision " (proxies.iter().map(|proxy| proxy.acknowledged).min().unwrap_or(0))
+                                                }
+                                                @if let Some(row) = traffic::current(row) { span.rate { (traffic::figure(row.rate)) " req/s" } }
+                                            }
+                                        }
+                                    },
+                                }
+                            }
+                        }
+                    }
+                }
+            }
+            (pager)
+        }
+    };
+    let aside =
+        html! { a href="/gui/gateways" { (count(all_gateways.len(), "gateway", "gateways")) } };
+    card("Gateways by zone", &aside, &table)
+}
+
+fn members(status: &Status) -> Markup {
+    let round_trip = |name: &str| status.raft.as_ref()?.round_trip_ms.get(name);
+    let mut nodes = Vec::from_iter(&status.nodes);
+    nodes.sort_by_key(|node| &node.name);
+    let table = html! {
+        table { tbody {
+            @for node in nodes {
+                tr {
+                    th scope="row" { (node.name) small { (node.address) } }
+                    td { @if node.leader { span.chip.accent { "Leader" } } @else if node.voter { "Follower" } @else { "Learner" } }
+                    td.muted {
+                        @if node.name == status.name { "this node" }
+                        @else if let Some(millis) = round_trip(&node.name) { (millis) " ms away" }
+                    }
+                    td.number { (badge(match node.reachable {
+                        Some(true) => (Tone::Good, "Reachable"),
+                        Some(false) => (Tone::Bad, "Unreachable"),
+                        None => (Tone::Unknown, "Unknown"),
+                    })) }
+                }
+            }
+        } }
+    };
+    html! { @if !status.nodes.is_empty() { (card("Raft members", &html! { span.muted { "Torii " (status.version) } }, &table)) } }
+}
+
+fn expirations(status: &Status) -> Markup {
+    let table = html! {
+        table { tbody {
+            @for next in &status.expirations {
+                tr { th scope="row" { (next.kind) small { (next.owner) } } td.number { (time(next.expires_at)) } }
+            }
+        } }
+    };
+    html! { @if !status.expirations.is_empty() { (card("Next to expire", &html! {}, &table)) } }
+}

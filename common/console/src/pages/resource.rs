@@ -1,0 +1,265 @@
+//! One resource: its YAML, what it affects, what refers to it, and its deletion.
+
+use axum::Form;
+use axum::http::header::IF_MATCH;
+use axum::http::{HeaderMap, Request};
+use axum::response::Redirect;
+use maud::{Markup, html};
+use serde::Deserialize;
+use serde_json::Value;
+use torii_api_types::resources::ResourceList;
+use torii_api_types::status::{ResourceScope, Status};
+use torii_resource::format::{ReadOptions, from_text};
+use torii_resource::http_path::encode_segment;
+use torii_resource::meta::label;
+use torii_resource::{Access, ParsedResource, Scope};
+
+use super::resources::readable_kinds;
+use super::zone::proxy_table;
+use crate::document::ResourceAddress;
+use crate::links;
+use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
+use crate::view::code;
+use crate::view::widgets::{self, PAGE_SIZE, Tone, callout, card, empty, paged};
+
+/// Size of the pages in which resources are searched for references.
+const SCAN_SIZE: usize = 1000;
+
+/// Returns a page that is below the list of the resource's kind.
+pub(super) fn below_kind(page: ConsolePage, address: &ResourceAddress) -> ConsolePage {
+    let list = links::with_query("/gui/resources", &[("kind", address.kind.name)]);
+    page.below("Resources", "/gui/resources")
+        .below(address.kind.name, list)
+}
+
+/// Redirects to the revision that a write created.
+pub(super) fn to_revision(headers: &HeaderMap) -> Redirect {
+    let revision = headers
+        .get("x-torii-revision")
+        .and_then(|value| value.to_str().ok()?.parse().ok());
+    Redirect::to(&revision.map_or_else(|| "/gui/history".to_owned(), links::revision))
+}
+
+pub(super) async fn page(request: PageRequest) -> PageResult {
+    let address = ResourceAddress::from_request(&request)?;
+    let stored = address.read(&request, "").await?;
+    let status = request.rest.status().await?;
+    let parsed = from_text(&stored.yaml, "", &ReadOptions::default()).ok();
+    let parsed = parsed
+        .and_then(|mut documents| documents.pop())
+        .map(|document| document.resource);
+    let scope = parsed.as_ref().map(ResourceScope::from_parsed);
+    let problems = status.problems.iter().filter(|problem| {
+        scope
+            .as_ref()
+            .is_some_and(|scope| scope.is_affected_by(problem, &status.zones))
+    });
+    let origin = parsed
+        .as_ref()
+        .and_then(|parsed| parsed.labels.get(label::ORIGIN));
+    let is_foreign = origin == Some(if request.is_zone() { "global" } else { "zone" });
+    let is_writable =
+        request.can_write && !is_foreign && address.kind.sync.writable_in(request.mode());
+    let view = request.parameter("view");
+    let content = match view.as_str() {
+        "kubernetes" => code::listing(&address.read(&request, "kubernetes").await?.yaml),
+        "affects" => affected(&request, &address, parsed.as_ref(), &status).await?,
+        "references" => references(&request, &address).await?,
+        _ => code::listing(&stored.yaml),
+    };
+    let views = [
+        ("", "Universal"),
+        ("kubernetes", "Kubernetes"),
+        ("affects", "Affects"),
+        ("references", "Referenced by"),
+    ];
+    let body = html! {
+        (widgets::problems(&request, &Vec::from_iter(problems)))
+        @if stored.is_masked {
+            (callout(Tone::Neutral, "Secret values are masked", &html! { p { "To read or change them, use the CLI." } }))
+        }
+        section.card {
+            header {
+                (widgets::tabs(&request, "view", &views))
+                @if let Ok(revision) = stored.etag.trim_matches('"').parse() {
+                    a href=(links::revision(revision)) { "last changed in revision " (revision) }
+                }
+            }
+            (content)
+        }
+    };
+    let page = ConsolePage {
+        summary: html! {
+            @if !address.mesh.is_empty() { span.chip { "mesh " (address.mesh) } }
+            @if is_foreign { span.chip { "owned by " @if request.is_zone() { "the global control plane" } @else { "its zone" } } }
+        },
+        actions: html! {
+            @if is_writable {
+                a.button href=(address.url("/gui/resource/delete")) { "Delete" }
+                @if !stored.is_masked { a.button.primary href=(address.url("/gui/edit")) { "Edit" } }
+            }
+        },
+        is_static: view == "references",
+        ..ConsolePage::new(&address.name, address.command("describe"), body)
+    };
+    Ok(below_kind(page, &address))
+}
+
+async fn affected(
+    request: &PageRequest,
+    address: &ResourceAddress,
+    parsed: Option<&ParsedResource>,
+    status: &Status,
+) -> Result<Markup, ConsoleError> {
+    let scope = parsed.map(ResourceScope::from_parsed);
+    if let Some(scope) = scope.filter(|scope| {
+        scope.needs_gateway() || scope.is_gateway_api() || address.kind.name == "Mesh"
+    }) {
+        return Ok(proxy_table(
+            request,
+            &Vec::from_iter(scope.proxies(&status.zones)),
+        ));
+    }
+    if !parsed
+        .is_some_and(|parsed| parsed.kind.policy.is_some() || parsed.kind.is_target_ref_policy())
+    {
+        return Ok(empty(
+            "This kind selects no proxies",
+            "It takes effect through the resources that refer to it.",
+        ));
+    }
+    let path = format!("{}/_resources/dataplanes?consistency=stale", address.path());
+    let list: ResourceList<Value> = request.rest.get(&path).await?;
+    let found = Vec::from_iter(list.items.iter().map(|item| ("Dataplane", item)));
+    Ok(resource_table(
+        request,
+        &found,
+        "No proxy matches. Check the selectors or the `targetRef`.",
+    ))
+}
+
+/// Finds the resources in whose spec a field for names has the name of this resource.
+async fn references(
+    request: &PageRequest,
+    address: &ResourceAddress,
+) -> Result<Markup, ConsoleError> {
+    // A resource from Kubernetes is stored as `NAME.NAMESPACE` and referred to as `NAME`.
+    let short = address
+        .name
+        .rsplit_once('.')
+        .map_or(&*address.name, |(name, _)| name);
+    let mut found = Vec::new();
+    for kind in readable_kinds(request)
+        .map(|kind| &kind.descriptor)
+        .filter(|kind| kind.access == Access::Open)
+    {
+        let collection = match kind.scope == Scope::Mesh && !address.mesh.is_empty() {
+            true => format!("/meshes/{}/{}", encode_segment(&address.mesh), kind.plural),
+            false => format!("/{}", kind.plural),
+        };
+        for offset in (0..).step_by(SCAN_SIZE) {
+            let path = format!("{collection}?size={SCAN_SIZE}&offset={offset}&consistency=stale");
+            let list: ResourceList<Value> = request.rest.get(&path).await?;
+            let referring = list.items.into_iter().filter(|item| {
+                let mut spec = item
+                    .as_object()
+                    .into_iter()
+                    .flatten()
+                    .filter(|(field, _)| !["name", "labels"].contains(&field.as_str()));
+                let is_self = kind.name == address.kind.name && item["name"] == address.name;
+                !is_self
+                    && spec.any(|(field, value)| {
+                        mentions(field, value, address.kind.name, [&address.name, short])
+                    })
+            });
+            found.extend(referring.map(|item| (kind.name, item)));
+            if list.next.is_none() {
+                break;
+            }
+        }
+    }
+    let found = Vec::from_iter(found.iter().map(|(kind, item)| (*kind, item)));
+    Ok(resource_table(
+        request,
+        &found,
+        "No resource has this name in a reference or a service selector.",
+    ))
+}
+
+fn mentions(field: &str, value: &Value, kind: &str, names: [&str; 2]) -> bool {
+    match value {
+        Value::String(text) if names.contains(&text.as_str()) => match field {
+            "mesh" => kind == "Mesh",
+            _ => ["name", "secret", "kuma.io/service"].contains(&field),
+        },
+        Value::Array(items) => items.iter().any(|item| mentions(field, item, kind, names)),
+        Value::Object(fields) => fields
+            .iter()
+            .any(|(field, value)| mentions(field, value, kind, names)),
+        _ => false,
+    }
+}
+
+fn resource_table(request: &PageRequest, resources: &[(&str, &Value)], advice: &str) -> Markup {
+    let (shown, pager) = paged(request, "offset", PAGE_SIZE, resources);
+    html! {
+        @if shown.is_empty() { (empty("Nothing found", advice)) } @else {
+            table {
+                thead { tr { th { "Name" } th { "Kind" } th { "Mesh" } } }
+                tbody {
+                    @for (kind, item) in shown {
+                        @let [mesh, name] = ["mesh", "name"].map(|field| item[field].as_str().unwrap_or_default());
+                        tr { th scope="row" { a href=(links::resource(kind, mesh, name)) { (name) } } td { (kind) } td { (mesh) } }
+                    }
+                }
+            }
+        }
+        (pager)
+    }
+}
+
+pub(super) async fn confirm_delete(request: PageRequest) -> PageResult {
+    let address = ResourceAddress::from_request(&request)?;
+    let stored = address.read(&request, "").await?;
+    let body = html! {
+        @if address.kind.name == "Mesh" {
+            (callout(Tone::Warn, "This also deletes the resources of the mesh", &html! {}))
+        }
+        (card("Removed", &html! {}, &code::diff(&stored.yaml, "")))
+        form.buttons method="post" {
+            (request.csrf_field())
+            input type="hidden" name="etag" value=(stored.etag);
+            @if request.can_write { button.danger { "Delete" } }
+            a.button href=(address.url("/gui/resource")) { "Cancel" }
+        }
+    };
+    let page = ConsolePage {
+        is_static: true,
+        ..ConsolePage::new(
+            format!("Delete {}?", address.name),
+            address.command("delete"),
+            body,
+        )
+    };
+    Ok(below_kind(page, &address))
+}
+
+#[derive(Deserialize)]
+pub(super) struct DeleteForm {
+    etag: String,
+}
+
+pub(super) async fn delete(
+    request: PageRequest,
+    Form(form): Form<DeleteForm>,
+) -> Result<Redirect, ConsoleError> {
+    let path = ResourceAddress::from_request(&request)?.path();
+    let response = request
+        .rest
+        .send(
+            Request::delete(path).header(IF_MATCH, form.etag),
+            String::new(),
+        )
+        .await?;
+    Ok(to_revision(response.headers()))
+}

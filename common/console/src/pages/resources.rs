@@ -1,0 +1,176 @@
+//! Resources: what is stored?
+
+use maud::{Markup, html};
+use serde_json::Value;
+use torii_api_types::resources::ResourceList;
+use torii_resource::http_path::encode_segment;
+use torii_resource::meta::label;
+use torii_resource::{Access, KindEntry, Scope, registry};
+
+use crate::document::find_kind;
+use crate::links;
+use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
+use crate::view::widgets::{PAGE_SIZE, empty, pager, time};
+
+const GROUPS: [&str; 3] = [
+    "Gateways and routes",
+    "Policies",
+    "Meshes and infrastructure",
+];
+
+fn group(kind: &KindEntry) -> &'static str {
+    let name = kind.descriptor.name;
+    if name.contains("Gateway")
+        || name == "ListenerSet"
+        || name.ends_with("Route") && name != "TrafficRoute"
+    {
+        GROUPS[0]
+    } else if kind.policy.is_some() || kind.is_target_ref_policy() || name.ends_with("Policy") {
+        GROUPS[1]
+    } else {
+        GROUPS[2]
+    }
+}
+
+/// Returns the kinds that the user can list.
+pub(super) fn readable_kinds(
+    request: &PageRequest,
+) -> impl Iterator<Item = &'static KindEntry> + use<> {
+    let is_admin = request.can_write;
+    registry::KINDS
+        .iter()
+        .filter(move |kind| match kind.descriptor.access {
+            Access::Open => true,
+            Access::Admin => is_admin,
+            Access::Internal => false,
+        })
+}
+
+pub(super) async fn list(request: PageRequest) -> PageResult {
+    let [kind, mesh, search, filter] =
+        ["kind", "mesh", "q", "label"].map(|name| request.parameter(name));
+    let kind = find_kind(if kind.is_empty() {
+        "MeshGatewayRoute"
+    } else {
+        &kind
+    })?;
+    let has_mesh = kind.scope == Scope::Mesh;
+    let path = match has_mesh && !mesh.is_empty() {
+        true => format!("/meshes/{}/{}", encode_segment(&mesh), kind.plural),
+        false => format!("/{}", kind.plural),
+    };
+    let (key, value) = filter.split_once('=').unwrap_or_default();
+    let (size, offset, key) = (
+        PAGE_SIZE.to_string(),
+        request.number("offset").to_string(),
+        format!("filter[labels.{key}]"),
+    );
+    let query = [
+        ("consistency", "stale"),
+        ("size", &size),
+        ("offset", &offset),
+        ("name", &search),
+        (&key, value),
+    ];
+    let list = match !filter.is_empty() && value.is_empty() {
+        true => Err(ConsoleError::bad_request(
+            "invalid label filter: write it as KEY=VALUE",
+        )),
+        false => {
+            request
+                .rest
+                .get::<ResourceList<Value>>(&links::with_query(&path, &query))
+                .await
+        }
+    };
+    let body = html! {
+        div.browser {
+            (kinds(&request, kind.name).await?)
+            section.card {
+                header {
+                    h2 { (kind.name) }
+                    form.search role="search" {
+                        input type="hidden" name="kind" value=(kind.name);
+                        input type="search" name="q" value=(search) placeholder="Name" aria-label="Name contains";
+                        @if has_mesh { input name="mesh" value=(mesh) placeholder="Mesh" aria-label="Mesh"; }
+                        input name="label" value=(filter) placeholder="label=value" aria-label="Label";
+                        button { "Filter" }
+                    }
+                }
+                @match &list {
+                    Err(error) => div.padded { (error.markup()) },
+                    Ok(list) if list.items.is_empty() => (empty("No resources found", "Change the filter, or create one here or with `torii apply -f FILE`.")),
+                    Ok(list) => { (table(kind.name, has_mesh, &list.items)) (pager(&request, "offset", PAGE_SIZE, list.total)) },
+                }
+            }
+        }
+    };
+    let flag = if has_mesh && !mesh.is_empty() {
+        &["--mesh", &mesh][..]
+    } else {
+        &[]
+    };
+    Ok(ConsolePage {
+        actions: html! {
+            @if request.can_write { a.button.primary href=(links::with_query("/gui/edit", &[("kind", kind.name)])) { "New resource" } }
+        },
+        ..ConsolePage::new(
+            "Resources",
+            links::command(&[&["torii", "get", kind.plural], flag].concat()),
+            body,
+        )
+    })
+}
+
+/// Renders the kinds that have resources by group, and the others in a closed list.
+async fn kinds(request: &PageRequest, selected: &str) -> Result<Markup, ConsoleError> {
+    let mut kinds = Vec::new();
+    for kind in readable_kinds(request) {
+        let path = format!("/{}?size=1&consistency=stale", kind.descriptor.plural);
+        let list: ResourceList<serde::de::IgnoredAny> = request.rest.get(&path).await?;
+        kinds.push((kind.descriptor.name, group(kind), list.total));
+    }
+    kinds.sort_unstable();
+    let (used, unused): (Vec<_>, Vec<_>) = kinds
+        .into_iter()
+        .partition(|(name, _, total)| *total > 0 || *name == selected);
+    let link = |name: &str, total: usize| {
+        html! {
+            a href=(links::with_query("/gui/resources", &[("kind", name)])) aria-current=[(name == selected).then_some("true")] {
+                (name) @if total > 0 { span { (total) } }
+            }
+        }
+    };
+    Ok(html! {
+        nav.kinds aria-label="Kinds" {
+            @for title in GROUPS {
+                @let members = Vec::from_iter(used.iter().filter(|(_, group, _)| *group == title));
+                @if !members.is_empty() { p { (title) } }
+                @for (name, _, total) in members { (link(name, *total)) }
+            }
+            details { summary { (unused.len()) " unused kinds" } @for (name, ..) in &unused { (link(name, 0)) } }
+        }
+    })
+}
+
+fn table(kind: &str, has_mesh: bool, items: &[Value]) -> Markup {
+    html! {
+        table {
+            thead { tr { th { "Name" } @if has_mesh { th { "Mesh" } } th { "Origin" } th.number { "Modified" } } }
+            tbody {
+                @for item in items {
+                    @let [mesh, name, modified] = ["mesh", "name", "modificationTime"].map(|field| item[field].as_str().unwrap_or_default());
+                    tr {
+                        th scope="row" { a href=(links::resource(kind, mesh, name)) { (name) } }
+                        @if has_mesh { td { (mesh) } }
+                        td { @match item["labels"][label::ZONE].as_str() {
+                            Some(zone) => { "zone " (zone) },
+                            None => (item["labels"][label::ORIGIN].as_str().unwrap_or("global")),
+                        } }
+                        td.number { @if let Ok(at) = modified.parse() { (time(at)) } }
+                    }
+                }
+            }
+        }
+    }
+}

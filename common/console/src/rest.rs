@@ -1,0 +1,95 @@
+//! Calls the control plane's REST router in process, with a user's token.
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
+use axum::http::request::Builder;
+use axum::http::{Extensions, HeaderMap, Request};
+use axum::response::Response;
+use serde::de::DeserializeOwned;
+use torii_api_types::problem::ProblemDocument;
+use torii_api_types::status::Status;
+use torii_api_types::tokens::WhoAmI;
+use torii_runtime::PeerInfo;
+use tower::ServiceExt as _;
+
+use crate::page::ConsoleError;
+
+/// A REST client for one request of a browser.
+#[derive(Clone)]
+pub(crate) struct LocalRestClient {
+    router: Router,
+    token: String,
+    /// The browser's connection, which authentication marks or counts as rejected.
+    peer: Option<PeerInfo>,
+}
+
+impl LocalRestClient {
+    pub(crate) fn new(router: &Router, token: &str, extensions: &Extensions) -> Self {
+        Self {
+            router: router.clone(),
+            token: token.to_owned(),
+            peer: extensions.get().cloned(),
+        }
+    }
+
+    /// Sends a request and returns a successful response, with its body unread.
+    pub(crate) async fn send(
+        &self,
+        request: Builder,
+        body: String,
+    ) -> Result<Response, ConsoleError> {
+        let mut request = request.header(AUTHORIZATION, format!("Bearer {}", self.token));
+        if request
+            .headers_ref()
+            .is_some_and(|headers| !headers.contains_key(CONTENT_TYPE))
+        {
+            request = request.header(CONTENT_TYPE, "application/json");
+        }
+        if let Some(peer) = &self.peer {
+            request = request.extension(peer.clone());
+        }
+        let request = request.body(Body::from(body));
+        let request = request.map_err(|error| ConsoleError::bad_request(error.to_string()))?;
+        let Ok(response) = self.router.clone().oneshot(request).await;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        Err(match decode::<ProblemDocument>(response).await {
+            Ok(problem) => ConsoleError {
+                fields: problem.invalid_parameters,
+                ..ConsoleError::new(status, problem.title, problem.detail)
+            },
+            Err(_) => ConsoleError::new(status, status.to_string(), ""),
+        })
+    }
+
+    /// Sends a request and returns the headers and the decoded body of its response.
+    pub(crate) async fn call<T: DeserializeOwned>(
+        &self,
+        request: Builder,
+        body: String,
+    ) -> Result<(HeaderMap, T), ConsoleError> {
+        let mut response = self.send(request, body).await?;
+        let headers = std::mem::take(response.headers_mut());
+        Ok((headers, decode(response).await?))
+    }
+
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ConsoleError> {
+        Ok(self.call(Request::get(path), String::new()).await?.1)
+    }
+
+    pub(crate) async fn who_am_i(&self) -> Result<WhoAmI, ConsoleError> {
+        self.get("/who-am-i").await
+    }
+
+    pub(crate) async fn status(&self) -> Result<Status, ConsoleError> {
+        self.get("/torii/status").await
+    }
+}
+
+async fn decode<T: DeserializeOwned>(response: Response) -> Result<T, ConsoleError> {
+    let body = to_bytes(response.into_body(), usize::MAX).await;
+    serde_json::from_slice(&body.map_err(ConsoleError::internal)?).map_err(ConsoleError::internal)
+}

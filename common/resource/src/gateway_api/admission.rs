@@ -1,0 +1,123 @@
+//! Admission of the Gateway API kinds.
+//!
+//! An object that a user writes gets the defaults and rules of its CRD. An object from an API server
+//! is stored as it is, because its CRD may be newer than this version, and because a rejection would
+//! reach nobody. The resolver reports its problems in its status instead.
+
+use serde_json::Value;
+
+use crate::admission::{Admitted, check_not_masked, check_size};
+use crate::format::ParsedResource;
+use crate::json_kind::{self, JsonKind as _};
+use crate::kind::{AdmissionContext, Descriptor, Mode};
+use crate::labels::{self, Labels};
+use crate::meta::{Resource, label as common};
+use crate::name::{MAX_NAME_BYTES, is_subdomain};
+use crate::redact::MASK;
+use crate::violation::Violations;
+
+use super::{GatewayClass, TLSSecret, crd, label};
+
+/// Maximum length of a namespace, in bytes.
+const MAX_NAMESPACE_BYTES: usize = 63;
+
+/// Like [`crate::admit`], for the kinds of [`super::is_kind`].
+pub(crate) fn admit(
+    parsed: &ParsedResource,
+    existing: Option<&Resource>,
+    mode: &Mode,
+) -> Result<Admitted, Violations> {
+    let (kind, key) = (parsed.kind, &parsed.key);
+    let mut violations = Violations::new();
+    let mut own_labels = parsed.labels.clone();
+    set_identity(
+        &kind.descriptor,
+        &key.name,
+        &mut own_labels,
+        &mut violations,
+    );
+    let is_from_api_server = own_labels.contains_key(label::GENERATION);
+    let spec = if is_from_api_server {
+        // Anyone who can write the object can label it, so these do not say who owns it.
+        own_labels.remove(common::ORIGIN);
+        own_labels.remove(common::ZONE);
+        parsed.spec.to_vec()
+    } else {
+        violations.extend(labels::check(&kind.descriptor, key, &own_labels, mode));
+        violations.extend(check_not_masked(parsed));
+        apply_crd(parsed, existing).unwrap_or_else(|found| {
+            violations.extend(found);
+            Vec::new()
+        })
+    };
+    if !violations.is_empty() {
+        return Err(violations);
+    }
+    let context = AdmissionContext {
+        mode,
+        mesh: "",
+        name: &key.name,
+        create: existing.is_none(),
+    };
+    // Only protobuf specs fail to decode.
+    let validated = kind.validate(&spec, &context).map_err(|error| {
+        let mut violations = Violations::new();
+        violations.add("spec", error.to_string());
+        violations
+    })?;
+    violations.extend(validated.violations);
+    if !is_from_api_server {
+        violations.extend(validated.strict_violations);
+    }
+    violations.extend(check_size(&validated.spec));
+    violations.is_empty().then_some(()).ok_or(violations)?;
+    Ok(Admitted {
+        labels: labels::compute(kind, key, &own_labels, Vec::new(), mode),
+        spec: validated.spec.into(),
+    })
+}
+
+/// Validates a resource name with the limits of Kubernetes, which apply to each of its two parts,
+/// and sets the labels that hold them.
+fn set_identity(kind: &Descriptor, stored: &str, labels: &mut Labels, violations: &mut Violations) {
+    labels.remove(common::NAMESPACE);
+    let name = match (kind.namespaced, stored.rsplit_once('.')) {
+        (false, _) => stored,
+        (true, None) => {
+            return violations.add("name", "must be NAME.NAMESPACE, such as shop.default");
+        }
+        (true, Some((name, namespace))) => {
+            if namespace.len() > MAX_NAMESPACE_BYTES || !is_subdomain(namespace) {
+                let reason = "must be at most 63 lowercase letters, digits and '-', with a letter or digit at both ends";
+                return violations.add("namespace", reason);
+            }
+            labels.insert(common::NAMESPACE, namespace);
+            name
+        }
+    };
+    if name.len() > MAX_NAME_BYTES || !is_subdomain(name) {
+        let reason = "must be at most 253 lowercase letters, digits, '-' and '.', with a letter or digit at both ends";
+        return violations.add("name", reason);
+    }
+    labels.insert(common::DISPLAY_NAME, name);
+}
+
+/// Returns the spec with its defaults.
+fn apply_crd(parsed: &ParsedResource, existing: Option<&Resource>) -> Result<Vec<u8>, Violations> {
+    let kind = parsed.key.kind.as_str();
+    let mut spec = json_kind::parse(&parsed.spec)?;
+    let mut violations = crd::apply(kind, &mut spec);
+    if kind == GatewayClass::DESCRIPTOR.name
+        && let Some(Ok(stored)) = existing.map(|stored| GatewayClass::decode(&stored.spec))
+        && spec["controllerName"] != stored.controller_name
+    {
+        let reason = "cannot be changed: delete the GatewayClass and create it again";
+        violations.add("spec.controllerName", reason);
+    }
+    if kind == TLSSecret::DESCRIPTOR.name && spec.get("key").and_then(Value::as_str) == Some(MASK) {
+        let reason = "is masked; read the key with `torii get tlssecret NAME -o yaml`";
+        violations.add("spec.key", reason);
+    }
+    violations.is_empty().then_some(()).ok_or(violations)?;
+    Ok(spec.to_string().into_bytes())
+}

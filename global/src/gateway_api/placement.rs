@@ -1,0 +1,184 @@
+//! Decides which zones receive each Gateway API object. Pure: no I/O, clock or randomness.
+//!
+//! | Object | Sent to |
+//! | --- | --- |
+//! | Gateway | The zones of its mesh, narrowed by its `torii.io/zones` label |
+//! | ListenerSet, route | The zones of its Gateways |
+//! | TLSSecret | The zones of the Gateways that refer to it and are permitted to |
+//! | Other kinds, which hold no secrets | Every zone that has a Gateway |
+//!
+//! Only objects of the global control plane count, so a zone cannot ask for a certificate.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use torii_resource::gateway_api::{
+    GROUP, Gateway, Listener, ListenerSet, NamespacedName, ObjectRef, ParentRef, ReferenceGrant,
+    SourceMeta,
+};
+use torii_resource::kinds::Mesh;
+use torii_resource::meta::label;
+use torii_resource::{Resource, ResourceKey, ZoneSelection};
+use torii_store::View;
+
+/// The zones of one Gateway.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct GatewayZones {
+    /// From the Gateway's own label.
+    pub(crate) selected: ZoneSelection,
+    mesh: ZoneSelection,
+}
+
+impl GatewayZones {
+    pub(crate) fn contains(&self, zone: &str) -> bool {
+        self.selected.contains(zone) && self.mesh.contains(zone)
+    }
+}
+
+/// What decides the zones of all objects. It does not change with routes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct GatewayPlacement {
+    gateways: BTreeMap<NamespacedName, GatewayZones>,
+    /// The Gateway of each ListenerSet.
+    listener_sets: BTreeMap<NamespacedName, NamespacedName>,
+    /// The Gateways that use each TLSSecret.
+    secrets: BTreeMap<NamespacedName, BTreeSet<NamespacedName>>,
+}
+
+impl GatewayPlacement {
+    pub(crate) fn new(view: &View) -> Self {
+        let mut placement = Self::default();
+        let grants: Vec<(_, ReferenceGrant)> = decode_all(view, "ReferenceGrant").collect();
+        for resource in view.list("Gateway") {
+            let mesh = resource.label(label::MESH).unwrap_or("default");
+            let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
+            let zones = GatewayZones {
+                selected: ZoneSelection::from_labels(&resource.labels),
+                mesh: mesh.map_or(ZoneSelection::All, |it| {
+                    ZoneSelection::from_labels(&it.labels)
+                }),
+            };
+            placement
+                .gateways
+                .insert(SourceMeta::of(resource).name, zones);
+        }
+        for (name, gateway) in decode_all::<Gateway>(view, "Gateway") {
+            let backend = gateway.tls.as_ref().and_then(|tls| tls.backend.as_ref());
+            let client = backend.and_then(|backend| backend.client_certificate_ref.as_ref());
+            let references = certificates(&gateway.listeners).chain(client);
+            placement.add_secrets(&name, ("Gateway", &name), references, &grants);
+        }
+        for (name, set) in decode_all::<ListenerSet>(view, "ListenerSet") {
+            if let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace) {
+                let references = certificates(&set.listeners);
+                placement.add_secrets(&gateway, ("ListenerSet", &name), references, &grants);
+                placement.listener_sets.insert(name, gateway);
+            }
+        }
+        placement
+    }
+
+    /// Returns whether a change to a resource of this kind can change the placement.
+    pub(crate) fn depends_on(kind: &str) -> bool {
+        ["Gateway", "ListenerSet", "ReferenceGrant", "Mesh"].contains(&kind)
+    }
+
+    fn add_secrets<'a>(
+        &mut self,
+        gateway: &NamespacedName,
+        (kind, owner): (&str, &NamespacedName),
+        references: impl Iterator<Item = &'a ObjectRef>,
+        grants: &[(NamespacedName, ReferenceGrant)],
+    ) {
+        let is_secret = |it: &&ObjectRef| {
+            it.group.is_empty() && it.kind.as_deref().is_none_or(|kind| kind == "Secret")
+        };
+        for reference in references.filter(is_secret) {
+            let namespace = reference.namespace.as_deref().unwrap_or(&owner.namespace);
+            let permits = |(name, grant): &(NamespacedName, ReferenceGrant)| {
+                *name.namespace == *namespace
+                    && grant.from.iter().any(|from| {
+                        (&*from.group, &*from.kind, &*from.namespace)
+                            == (GROUP, kind, &*owner.namespace)
+                    })
+                    && grant.to.iter().any(|to| {
+                        (&*to.group, &*to.kind) == ("", "Secret")
+                            && to.name.as_ref().is_none_or(|name| *name == reference.name)
+                    })
+            };
+            if *namespace == *owner.namespace || grants.iter().any(permits) {
+                let secret = NamespacedName::new(namespace, &reference.name);
+                self.secrets
+                    .entry(secret)
+                    .or_default()
+                    .insert(gateway.clone());
+            }
+        }
+    }
+
+    /// Returns the Gateway behind a reference in `namespace`, if the global control plane has it.
+    pub(crate) fn parent(
+        &self,
+        parent: &ParentRef,
+        namespace: &str,
+    ) -> Option<(&NamespacedName, &GatewayZones)> {
+        match parent.target(namespace)? {
+            ("Gateway", name) => self.gateways.get_key_value(&name),
+            ("ListenerSet", name) => self.gateways.get_key_value(self.listener_sets.get(&name)?),
+            _ => None,
+        }
+    }
+
+    /// Returns the zones of each Gateway that a resource goes with.
+    pub(crate) fn zones_of(&self, resource: &Resource) -> Vec<&GatewayZones> {
+        let name = SourceMeta::of(resource).name;
+        match resource.key.kind.as_str() {
+            "Gateway" => self.gateways.get(&name).into_iter().collect(),
+            "TLSSecret" => {
+                let users = self.secrets.get(&name).into_iter().flatten();
+                users.filter_map(|user| self.gateways.get(user)).collect()
+            }
+            kind if kind == "ListenerSet" || kind.ends_with("Route") => (parent_refs(resource)
+                .iter())
+            .filter_map(|parent| Some(self.parent(parent, &name.namespace)?.1))
+            .collect(),
+            _ => self.gateways.values().collect(),
+        }
+    }
+
+    /// Returns whether `zone` receives a resource of a Gateway API kind.
+    pub(crate) fn includes(&self, zone: &str, resource: &Resource) -> bool {
+        let gateways = self.zones_of(resource);
+        gateways.iter().any(|zones| zones.contains(zone))
+    }
+}
+
+/// Returns the parents of a route or ListenerSet.
+pub(super) fn parent_refs(resource: &Resource) -> Vec<ParentRef> {
+    #[derive(Default, Deserialize)]
+    #[serde(default, rename_all = "camelCase")]
+    struct Parents {
+        parent_refs: Vec<ParentRef>,
+        parent_ref: Option<ParentRef>,
+    }
+    let parents: Parents = serde_json::from_slice(&resource.spec).unwrap_or_default();
+    let all = parents.parent_refs.into_iter().chain(parents.parent_ref);
+    all.collect()
+}
+
+fn certificates(listeners: &[Listener]) -> impl Iterator<Item = &ObjectRef> {
+    let tls = listeners.iter().filter_map(|it| it.tls.as_ref());
+    tls.flat_map(|tls| &tls.certificate_refs)
+}
+
+fn decode_all<'a, T: DeserializeOwned + 'a>(
+    view: &'a View,
+    kind: &str,
+) -> impl Iterator<Item = (NamespacedName, T)> + use<'a, T> {
+    view.list(kind).filter_map(|resource| {
+        let spec = serde_json::from_slice(&resource.spec).ok()?;
+        Some((SourceMeta::of(resource).name, spec))
+    })
+}

@@ -1,0 +1,162 @@
+//! Sums up the statuses that several zones give one object. Pure: no I/O, clock or randomness.
+//!
+//! A condition reports a fault if any zone does. Otherwise it is `Unknown` while a zone is
+//! disconnected or behind, and else it has the value that it has in all zones.
+
+use std::collections::BTreeSet;
+
+use torii_api_types::gateway_api::{is_fault, is_negative, reason, unknown};
+use torii_resource::gateway_api::GatewayAddress;
+use torii_resource::gateway_api::status::{
+    ApiCondition, ApiConditionStatus, ListenerStatus, ObjectStatus, find,
+};
+
+/// Kubernetes rejects the status of a Gateway with more addresses.
+const MAX_ADDRESSES: usize = 16;
+/// Number of zones that a message names, and the characters that it takes from each.
+const MAX_NAMED_ZONES: usize = 8;
+const MAX_DETAIL_CHARS: usize = 900;
+
+/// Whether a zone's answer is about the current version of an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Freshness {
+    Current,
+    /// The zone is connected, and has yet to report on this version.
+    Behind,
+    /// The zone is not connected, but may be serving.
+    Disconnected,
+    /// The Gateway names a zone that cannot receive it, for this reason.
+    Unsupported(&'static str),
+}
+
+/// What one zone says about an object or a part of it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ZoneAnswer<'a, T> {
+    pub(super) zone: &'a str,
+    pub(super) freshness: Freshness,
+    /// The last report, which is outdated unless `freshness` is `Current`.
+    pub(super) value: Option<T>,
+}
+
+impl<'a, T: Copy> ZoneAnswer<'a, T> {
+    pub(super) fn part<U>(&self, part: impl FnOnce(T) -> Option<U>) -> ZoneAnswer<'a, U> {
+        ZoneAnswer {
+            zone: self.zone,
+            freshness: self.freshness,
+            value: self.value.and_then(part),
+        }
+    }
+}
+
+/// Sums up the conditions of the types in `required`, and of any other type that a zone reports.
+pub(super) fn conditions(
+    answers: &[ZoneAnswer<'_, &[ApiCondition]>],
+    required: &[&str],
+) -> Vec<ApiCondition> {
+    let mut types = required.to_vec();
+    for condition in answers.iter().filter_map(|answer| answer.value).flatten() {
+        if !types.contains(&condition.r#type.as_str()) {
+            types.push(&condition.r#type);
+        }
+    }
+    let sum = |r#type| {
+        let in_zones = answers.iter();
+        let in_zones = in_zones.filter_map(|it| Some((it.zone, in_zone(it, r#type)?)));
+        condition(r#type, &Vec::from_iter(in_zones), answers.len())
+    };
+    types.into_iter().filter_map(sum).collect()
+}
+
+/// Returns the condition that counts for one zone.
+pub(super) fn in_zone(
+    answer: &ZoneAnswer<'_, &[ApiCondition]>,
+    r#type: &str,
+) -> Option<ApiCondition> {
+    let reported = answer.value.and_then(|all| find(all, r#type)).cloned();
+    if is_negative(r#type) {
+        return reported.filter(|it| answer.freshness == Freshness::Current || !is_fault(it));
+    }
+    Some(match answer.freshness {
+        Freshness::Current => reported.unwrap_or_else(|| {
+            ApiCondition::new(
+                r#type,
+                false,
+                reason::INVALID,
+                "the zone does not accept it",
+            )
+        }),
+        Freshness::Behind => unknown(r#type, reason::PENDING, "has yet to report on this version"),
+        Freshness::Disconnected => unknown(r#type, reason::ZONE_UNAVAILABLE, "is not connected"),
+        Freshness::Unsupported(why) => {
+            ApiCondition::new(r#type, false, reason::ZONE_UNAVAILABLE, why)
+        }
+    })
+}
+
+fn condition(r#type: &str, zones: &[(&str, ApiCondition)], total: usize) -> Option<ApiCondition> {
+    // `Pending` tells a reader to keep its last answer, so any other reason comes first.
+    let rank = |condition: &ApiCondition| match condition.status {
+        _ if is_fault(condition) => 0,
+        ApiConditionStatus::Unknown if condition.reason != reason::PENDING => 1,
+        ApiConditionStatus::Unknown => 2,
+        _ => 3,
+    };
+    let mut zones: Vec<_> = zones.iter().collect();
+    zones.sort_by_key(|(_, condition)| (rank(condition), condition.message.is_empty()));
+    let Some((_, first)) = zones.first() else {
+        let message = "no zone that supports Gateway API is selected";
+        return (!is_negative(r#type)).then(|| unknown(r#type, reason::ZONE_UNAVAILABLE, message));
+    };
+    let holding = zones.iter().filter(|(_, it)| it.holds()).count();
+    let mut message = format!("true in {holding} of {total} zones");
+    let notable = zones.iter().filter(|(_, it)| !it.message.is_empty());
+    for (zone, it) in notable.take(MAX_NAMED_ZONES) {
+        let detail: String = it.message.chars().take(MAX_DETAIL_CHARS).collect();
+        message.push_str(&format!("; {zone}: {}: {detail}", it.reason));
+    }
+    Some(ApiCondition {
+        message,
+        ..first.clone()
+    })
+}
+
+/// Sums up a Gateway or ListenerSet. The addresses of a zone that does not report are kept, because
+/// it keeps serving. Counts are the largest of any zone, because zones can attach their own objects.
+pub(super) fn gateway(
+    answers: &[ZoneAnswer<'_, &ObjectStatus>],
+    required: &[&str],
+) -> ObjectStatus {
+    let statuses = || answers.iter().filter_map(|answer| answer.value);
+    let is_current = |it: &&ZoneAnswer<'_, _>| it.freshness == Freshness::Current;
+    let mut preferred = answers.iter().filter(is_current).chain(answers);
+    let listeners = preferred.find_map(|it| it.value.filter(|it| !it.listeners.is_empty()));
+    let listeners = listeners.iter().flat_map(|status| &status.listeners);
+    let listeners = listeners.map(|listener| {
+        let of_zones = Vec::from_iter(answers.iter().map(|answer| {
+            answer.part(|status| status.listeners.iter().find(|it| it.name == listener.name))
+        }));
+        let routes = of_zones.iter().filter_map(|it| it.value);
+        let of_zones_conditions = of_zones
+            .iter()
+            .map(|it| it.part(|it| Some(&*it.conditions)));
+        ListenerStatus {
+            attached_routes: routes.map(|it| it.attached_routes).max().unwrap_or(0),
+            conditions: conditions(&Vec::from_iter(of_zones_conditions), &[]),
+            ..listener.clone()
+        }
+    });
+    let addresses = statuses().flat_map(|status| &status.addresses);
+    let addresses: BTreeSet<_> = addresses.map(|it| (&it.value, &it.r#type)).collect();
+    let addresses = addresses.into_iter().take(MAX_ADDRESSES);
+    let own = answers.iter().map(|it| it.part(|it| Some(&*it.conditions)));
+    ObjectStatus {
+        conditions: conditions(&Vec::from_iter(own), required),
+        listeners: listeners.collect(),
+        attached_listener_sets: statuses().filter_map(|it| it.attached_listener_sets).max(),
+        addresses: Vec::from_iter(addresses.map(|(value, r#type)| GatewayAddress {
+            r#type: r#type.clone(),
+            value: value.clone(),
+        })),
+        ..ObjectStatus::default()
+    }
+}

@@ -1,0 +1,226 @@
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use torii_api::resources::system_change::create;
+use torii_api_types::gateway_api::{ApiObjectId, next_report};
+use torii_proto::torii::status::v1::ZoneReport;
+use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, find};
+use torii_resource::gateway_api::{GROUP, GatewayAddress, NamespacedName};
+use torii_resource::meta::label;
+use torii_resource::{Resource, ResourceKey, Stamp};
+use torii_store::{Proposal, StoreConfig};
+
+use super::placement::GatewayPlacement;
+use super::*;
+use crate::status::aggregate::Connection;
+
+struct Fixture {
+    summed: SummedStatus,
+    _dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("n1", dir.path()), None).await;
+        let shared = SharedStatus::new("n1", CancellationToken::new());
+        Self {
+            summed: SummedStatus::new(store.unwrap(), shared),
+            _dir: dir,
+        }
+    }
+
+    async fn create(&self, kind: &str, name: &str, zones: Option<&str>, spec: Value) {
+        let mut resource = Resource {
+            key: ResourceKey::new(kind, "", name),
+            labels: [].into(),
+            spec: spec.to_string().into(),
+            created: Stamp::default(),
+            modified: Stamp::default(),
+        };
+        resource.labels.extend(zones.map(|it| (label::ZONES, it)));
+        let proposal = Proposal {
+            changes: vec![create(resource)],
+            ..Proposal::default()
+        };
+        self.summed.store.propose(proposal).await.unwrap();
+    }
+
+    fn placed(&self, zone: &str) -> Vec<String> {
+        let view = self.summed.store.view();
+        let placement = GatewayPlacement::new(&view);
+        let placed = view.iter().filter(|it| placement.includes(zone, it));
+        let mut names = Vec::from_iter(placed.map(|it| it.key.name.clone()));
+        names.sort();
+        names
+    }
+
+    async fn connect(&self, zone: &str, kind: &'static str) {
+        self.create("Zone", zone, None, json!({})).await;
+        let connection = Connection {
+            number: 1,
+            kind,
+            ..Connection::default()
+        };
+        self.summed.shared.record_connect(zone, connection);
+    }
+
+    /// Sends a zone's first report at the latest revision. An older zone has no `gateway`.
+    fn report(&self, zone: &str, gateway: Option<(ApiCondition, &str)>) {
+        let gateway_api = gateway.map(|(programmed, address)| {
+            let status = ObjectStatus {
+                conditions: vec![ApiCondition::ok(ACCEPTED), programmed],
+                addresses: vec![GatewayAddress {
+                    r#type: None,
+                    value: address.to_owned(),
+                }],
+                ..ObjectStatus::default()
+            };
+            next_report(
+                &mut None,
+                &StatusMap::unit(edge(), Arc::new(status)),
+                usize::MAX,
+            )
+        });
+        let view = self.summed.store.view();
+        let report = ZoneReport {
+            sequence: 1,
+            epoch: view.epoch(),
+            revision: view.revision().0,
+            gateway_api,
+            ..ZoneReport::default()
+        };
+        self.summed.shared.apply_report(zone, report);
+    }
+
+    fn programmed(&self) -> String {
+        let status = Arc::clone(&self.summed.refreshed().statuses()[&edge()]);
+        let it = find(&status.conditions, PROGRAMMED).unwrap();
+        let addresses = Vec::from_iter(status.addresses.iter().map(|it| &*it.value));
+        format!(
+            "{:?} {} {addresses:?}: {}",
+            it.status, it.reason, it.message
+        )
+    }
+}
+
+fn edge() -> ApiObjectId {
+    ApiObjectId {
+        kind: "Gateway".into(),
+        name: NamespacedName::new("shop", "edge"),
+        global: true,
+    }
+}
+
+fn listeners(certificates: Value) -> Value {
+    json!([{ "name": "https", "tls": { "certificateRefs": certificates } }])
+}
+
+#[tokio::test]
+async fn routes_and_permitted_certificates_follow_their_gateway() {
+    let global = Fixture::new().await;
+    let references = json!([{ "name": "own" }, { "name": "key", "namespace": "bank" }]);
+    let gateway = json!({ "listeners": listeners(references) });
+    global
+        .create("Gateway", "edge.shop", Some("east"), gateway)
+        .await;
+    global
+        .create("Gateway", "other.shop", Some("west"), json!({}))
+        .await;
+    let set = json!({ "parentRef": { "name": "other" }, "listeners": listeners(json!([{ "name": "set" }])) });
+    global.create("ListenerSet", "more.shop", None, set).await;
+    for secret in ["own.shop", "key.bank", "set.shop", "unused.shop"] {
+        global.create("TLSSecret", secret, None, json!({})).await;
+    }
+    for (route, parent) in [
+        ("a.shop", json!({ "name": "edge" })),
+        ("b.shop", json!({ "name": "more", "kind": "ListenerSet" })),
+        ("orphan.shop", json!({ "name": "missing" })),
+    ] {
+        global
+            .create("HTTPRoute", route, None, json!({ "parentRefs": [parent] }))
+            .await;
+    }
+    assert_eq!(global.placed("east"), ["a.shop", "edge.shop", "own.shop"]);
+    assert_eq!(
+        global.placed("west"),
+        ["b.shop", "more.shop", "other.shop", "set.shop"]
+    );
+
+    let from = json!([{ "group": GROUP, "kind": "Gateway", "namespace": "shop" }]);
+    let grant = json!({ "from": from, "to": [{ "group": "", "kind": "Secret" }] });
+    global
+        .create("ReferenceGrant", "grant.bank", None, grant)
+        .await;
+    assert!(global.placed("east").contains(&"key.bank".to_owned()));
+    assert!(!global.placed("west").contains(&"key.bank".to_owned()));
+    assert_eq!(global.placed("north"), [""; 0]);
+    global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn condition_is_false_in_any_zone_and_unknown_while_one_is_behind_or_disconnected() {
+    let global = Fixture::new().await;
+    let ok = |address| Some((ApiCondition::ok(PROGRAMMED), address));
+    for (zone, kind) in [
+        ("east", "torii"),
+        ("west", "torii"),
+        ("old", "torii"),
+        ("kuma", "kuma"),
+    ] {
+        global.connect(zone, kind).await;
+    }
+    global.report("old", None);
+    global.report("west", ok("b"));
+    global.create("Gateway", "edge.shop", None, json!({})).await;
+    global.report("east", ok("a"));
+    assert!(global.programmed().starts_with("Unknown Pending"));
+
+    global.report(
+        "west",
+        Some((ApiCondition::new(PROGRAMMED, false, "Invalid", "bad"), "b")),
+    );
+    let expected = r#"False Invalid ["a", "b"]: true in 1 of 2 zones; west: Invalid: bad"#;
+    assert_eq!(global.programmed(), expected);
+
+    global.report("west", ok("b"));
+    assert_eq!(
+        global.programmed(),
+        r#"True Programmed ["a", "b"]: true in 2 of 2 zones"#
+    );
+    let (gateways, problems) = global.summed.report();
+    assert_eq!(gateways.len(), 2);
+    let [kuma, old] = &problems[..] else {
+        panic!("{problems:?}");
+    };
+    assert!(kuma.reason.contains("is a Kuma zone") && !kuma.is_error());
+    assert!(old.reason.contains("without Gateway API") && !old.is_error());
+
+    global.summed.shared.record_disconnect("west", 1, "closed");
+    assert!(
+        global
+            .programmed()
+            .starts_with(r#"Unknown ZoneUnavailable ["a", "b"]"#)
+    );
+    global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn named_zone_that_cannot_serve_and_route_without_gateway_are_errors() {
+    let global = Fixture::new().await;
+    global.connect("kuma", "kuma").await;
+    global
+        .create("Gateway", "edge.shop", Some("kuma,typo"), json!({}))
+        .await;
+    let route = json!({ "parentRefs": [{ "name": "missing" }] });
+    global.create("HTTPRoute", "a.shop", None, route).await;
+    assert!(global.programmed().starts_with("False ZoneUnavailable"));
+    let (_, problems) = global.summed.report();
+    assert!(problems.iter().all(ReportedProblem::is_error));
+    let resources = Vec::from_iter(problems.iter().map(|it| &*it.resource));
+    assert_eq!(
+        resources,
+        ["Gateway edge.shop", "Gateway edge.shop", "HTTPRoute a.shop"]
+    );
+    global.summed.store.shutdown().await;
+}

@@ -1,0 +1,52 @@
+//! Receives a zone's traffic reports.
+
+use std::pin::Pin;
+
+use futures::{Stream, stream};
+use tokio::sync::oneshot;
+use tonic::{Request, Response, Status, Streaming};
+
+use torii_kds::driver;
+use torii_proto::torii::traffic::v1::zone_traffic_server::ZoneTraffic;
+use torii_proto::torii::traffic::v1::{TrafficAck, ZoneTrafficReport};
+
+use super::registry::Direction;
+use super::session::run_until_closed;
+use super::state::KdsServerState;
+
+#[tonic::async_trait]
+impl ZoneTraffic for KdsServerState {
+    type ReportZoneTrafficStream = Pin<Box<dyn Stream<Item = Result<TrafficAck, Status>> + Send>>;
+
+    async fn report_zone_traffic(
+        &self,
+        request: Request<Streaming<ZoneTrafficReport>>,
+    ) -> Result<Response<Self::ReportZoneTrafficStream>, Status> {
+        let client = Self::authorize(&request)?;
+        let registration = self.register_stream(&client, Direction::Traffic)?;
+        let (zones, mut reports) = (self.clone(), request.into_inner());
+        let (status_tx, status_rx) = oneshot::channel();
+        tokio::spawn(async move {
+            let (traffic, mut last) = (&zones.shared.traffic, None);
+            let receive = async {
+                loop {
+                    match reports.message().await {
+                        Ok(Some(report)) => last = Some(traffic.receive(&client.zone, report)),
+                        Ok(None) => {
+                            return Status::unavailable("the zone closed the traffic stream");
+                        }
+                        Err(status) => return status,
+                    }
+                }
+            };
+            let status = run_until_closed(&zones, &client, &registration, receive).await;
+            if let Some(last) = last {
+                traffic.record_end(last);
+            }
+            // The client may have disconnected already.
+            let _ = status_tx.send(status);
+        });
+        let response = driver::with_close_status(stream::empty(), status_rx);
+        Ok(Response::new(Box::pin(response)))
+    }
+}

@@ -1,0 +1,175 @@
+//! Counts the requests of a gateway and reports them to the zone (decision 025).
+//!
+//! Envoy writes one line per request to a named pipe, from a thread that handles no requests. The
+//! pipe is read whether or not the zone is reachable, and counts wait in a bounded table.
+
+mod entry;
+mod pending;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use prost::Message as _;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::net::unix::pipe;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+use torii_proto::envoy::config::core::v3::Node;
+use torii_proto::torii::traffic::v1::ProxyTrafficReport;
+use torii_proto::torii::traffic::v1::proxy_traffic_client::ProxyTrafficClient;
+
+use crate::access_log::{READ_BUFFER_BYTES, create_fifo};
+use crate::xds_proxy::ZoneChannel;
+use entry::TrafficEntry;
+use pending::PendingTraffic;
+
+/// Time between two reports.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Delay before a stream that ended is opened again.
+const RECONNECT_DELAY: Duration = Duration::from_secs(3);
+/// Time allowed for the last report after Envoy exits.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pipe, its reader and the reporter. Dropping it stops both.
+#[derive(Debug)]
+pub(crate) struct TrafficCounter {
+    path: PathBuf,
+    /// A write end that prevents EOF until Envoy has exited.
+    keep_open: pipe::Sender,
+    pending: Arc<PendingTraffic>,
+    /// Canceled when the pipe has been read to its end.
+    ended: CancellationToken,
+    tasks: JoinSet<()>,
+}
+
+impl TrafficCounter {
+    /// Creates the pipe in the proxy's own new directory and starts reading it.
+    ///
+    /// # Errors
+    /// Fails if the platform or directory does not support named pipes.
+    pub(crate) fn start(dir: &Path) -> io::Result<Self> {
+        let path = dir.join("traffic.pipe");
+        create_fifo(&path)?;
+        let receiver = pipe::OpenOptions::new().open_receiver(&path)?;
+        let mut counter = Self {
+            keep_open: pipe::OpenOptions::new().open_sender(&path)?,
+            path,
+            pending: Arc::default(),
+            ended: CancellationToken::new(),
+            tasks: JoinSet::new(),
+        };
+        let reader = read(
+            receiver,
+            Arc::clone(&counter.pending),
+            counter.ended.clone(),
+        );
+        counter.tasks.spawn(reader);
+        Ok(counter)
+    }
+
+    /// Returns the path of the pipe.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Starts to report as the proxy `node`. Reports continue while the proxy drains.
+    pub(crate) fn report_to(&mut self, zone: ZoneChannel, node: Node) {
+        let (pending, ended) = (Arc::clone(&self.pending), self.ended.clone());
+        self.tasks.spawn(async move {
+            // Only gateways write to the pipe, so other proxies never open a stream.
+            tokio::select! {
+                biased;
+                () = pending.wait_for_request() => {}
+                () = ended.cancelled() => return,
+            }
+            // The xDS streams fail for the same reasons, and report them.
+            while let Err(status) = report(zone.clone(), &node, &pending, &ended).await {
+                tracing::debug!(%status, "traffic stream to the zone failed");
+                if ended.is_cancelled() {
+                    return;
+                }
+                let _ = tokio::time::timeout(RECONNECT_DELAY, ended.cancelled()).await;
+            }
+        });
+    }
+
+    /// Sends the last report, with a timeout. Call it after Envoy exits.
+    pub(crate) async fn finish(self) {
+        drop(self.keep_open);
+        let flushed = tokio::time::timeout(FLUSH_TIMEOUT, self.tasks.join_all()).await;
+        if flushed.is_err() {
+            tracing::warn!("timed out reporting the last traffic counters");
+        }
+    }
+}
+
+/// Counts the lines of the pipe until EOF.
+async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: CancellationToken) {
+    let _ended = ended.drop_guard();
+    let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, receiver);
+    let (mut line, mut has_warned) = (Vec::new(), false);
+    loop {
+        line.clear();
+        match reader.read_until(b'\n', &mut line).await {
+            Ok(0) => return,
+            Ok(_) => {}
+            Err(error) => return tracing::warn!(%error, "failed to read the traffic pipe"),
+        }
+        match str::from_utf8(&line).ok().and_then(TrafficEntry::parse) {
+            Some(entry) => pending.count(&entry),
+            None if has_warned => {}
+            None => {
+                has_warned = true;
+                tracing::warn!(
+                    "ignoring invalid lines in the traffic pipe; does a patch change the access logs?"
+                );
+            }
+        }
+    }
+}
+
+/// Reports on one stream until the pipe has ended. A report is never sent twice, so the one in
+/// flight is lost if the stream breaks.
+async fn report(
+    zone: ZoneChannel,
+    node: &Node,
+    pending: &PendingTraffic,
+    ended: &CancellationToken,
+) -> Result<(), Status> {
+    let closed = || Status::unavailable("the stream is closed");
+    let (reports, queue) = mpsc::channel(1);
+    let first = ProxyTrafficReport {
+        node: node.encode_to_vec(),
+        ..ProxyTrafficReport::default()
+    };
+    reports.send(first).await.map_err(|_| closed())?;
+    let mut client = ProxyTrafficClient::new(zone);
+    let acks = client.report_proxy_traffic(ReceiverStream::new(queue));
+    let mut acks = acks.await?.into_inner();
+    acks.message().await?.ok_or_else(closed)?;
+    let mut interval = tokio::time::interval(REPORT_INTERVAL);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    loop {
+        let is_last = tokio::select! {
+            biased;
+            // The zone sends nothing unasked, so this is the end of the stream.
+            message = acks.message() => return Err(message.err().unwrap_or_else(closed)),
+            () = ended.cancelled() => true,
+            _ = interval.tick() => false,
+        };
+        if let Some(report) = pending.take() {
+            reports.send(report).await.map_err(|_| closed())?;
+            acks.message().await?.ok_or_else(closed)?;
+        }
+        if is_last {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Parses the line that Envoy writes for a request or TCP connection, and decides its outcome.
+//!
+//! The zone defines the format in `zone/render/src/traffic_log.rs`. Its fields are separated by tabs:
+//! status, duration, details, port, cluster and route. Envoy writes `-` for a missing value.
+
+use torii_proto::torii::traffic::v1::Outcome;
+
+/// Starts of the response code details with which Envoy reports that a backend failed. The status
+/// can be 200, for gRPC and if the response had begun.
+const BACKEND_FAILURES: [&str; 6] = [
+    "no_healthy_upstream",
+    "cluster_not_found",
+    "upstream_reset",
+    "upstream_per_try",
+    "upstream_response_timeout",
+    "response_timeout",
+];
+
+/// One request or TCP connection.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct TrafficEntry<'a> {
+    /// The last three fields, which are split only once per report.
+    pub(super) series: &'a str,
+    pub(super) outcome: Outcome,
+    /// `None` if no response was completed, and for TCP and WebSocket connections.
+    pub(super) duration_us: Option<u64>,
+}
+
+impl<'a> TrafficEntry<'a> {
+    /// Parses a line, including its newline.
+    pub(super) fn parse(line: &'a str) -> Option<Self> {
+        let mut fields = line.strip_suffix('\n')?.splitn(4, '\t');
+        let (status, duration) = (fields.next()?, fields.next()?);
+        let (details, series) = (fields.next()?, fields.next()?);
+        let outcome = match status {
+            "tcp" => tcp_outcome(details),
+            _ => http_outcome(status.parse().ok()?, details, series),
+        };
+        Some(Self {
+            series,
+            outcome,
+            duration_us: duration.parse().ok().filter(|_| status != "101"),
+        })
+    }
+}
+
+/// Splits [`TrafficEntry::series`] into port, cluster and route. Missing values are 0 and empty.
+pub(super) fn split_series(series: &str) -> (u32, &str, &str) {
+    let mut fields = series.splitn(3, '\t');
+    let mut next = || fields.next().filter(|field| *field != "-").unwrap_or("");
+    (next().parse().unwrap_or(0), next(), next())
+}
+
+fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
+    let of_backend = match status {
+        0 => Outcome::Canceled,
+        1..300 => Outcome::Success,
+        300..400 => Outcome::Redirect,
+        400..500 => Outcome::ClientError,
+        _ => Outcome::ServerError,
+    };
+    match details {
+        "via_upstream" => of_backend,
+        "route_not_found" => Outcome::NoRoute,
+        // A virtual host can have a catch-all route for the requests that match no other.
+        "direct_response" if matches!(split_series(series).2, "no-routes" | "no-match") => {
+            Outcome::NoRoute
+        }
+        "local_rate_limited" => Outcome::RateLimited,
+        _ if details.starts_with("rbac_access_denied") => Outcome::Denied,
+        _ if BACKEND_FAILURES.iter().any(|it| details.starts_with(it)) => Outcome::Failed,
+        // The client left, possibly during the response.
+        _ if details.starts_with("downstream_") => of_backend,
+        _ => match of_backend {
+            Outcome::ClientError => Outcome::Rejected,
+            Outcome::ServerError => Outcome::Failed,
+            other => other,
+        },
+    }
+}
+
+fn tcp_outcome(flags: &str) -> Outcome {
+    let mut flags = flags.split(',');
+    match flags.any(|flag| matches!(flag, "UH" | "UF" | "UO" | "URX" | "NC" | "NR")) {
+        true => Outcome::Failed,
+        false => Outcome::Success,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_of_envoy_are_told_from_those_of_backends() {
+        for (line, outcome) in [
+            ("204 9 via_upstream 80 web r", Outcome::Success),
+            ("301 9 direct_response 80 - r", Outcome::Redirect),
+            ("404 9 via_upstream 80 web r", Outcome::ClientError),
+            (
+                "404 - downstream_remote_disconnect 80 web r",
+                Outcome::ClientError,
+            ),
+            ("503 9 via_upstream 80 web r", Outcome::ServerError),
+            ("404 9 route_not_found 80 - -", Outcome::NoRoute),
+            ("404 9 direct_response 80 - no-routes", Outcome::NoRoute),
+            (
+                "403 9 rbac_access_denied_matched_policy[none] 80 web r",
+                Outcome::Denied,
+            ),
+            ("423 9 local_rate_limited 80 web r", Outcome::RateLimited),
+            ("400 9 http1.codec_error 80 - -", Outcome::Rejected),
+            ("500 9 direct_response 80 - r", Outcome::Failed),
+            ("200 9 no_healthy_upstream 80 grpc r", Outcome::Failed),
+            (
+                "0 - downstream_remote_disconnect 80 web r",
+                Outcome::Canceled,
+            ),
+            ("tcp - - 5432 db -", Outcome::Success),
+            ("tcp - UF,URX 5432 db -", Outcome::Failed),
+        ] {
+            let text = line.replace(' ', "\t") + "\n";
+            assert_eq!(
+                TrafficEntry::parse(&text).unwrap().outcome,
+                outcome,
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn upgraded_connection_has_no_duration() {
+        let duration = |status| {
+            let line = format!("{status}\t7036\tvia_upstream\t80\tweb\tr\n");
+            TrafficEntry::parse(&line).unwrap().duration_us
+        };
+        assert_eq!((duration(200), duration(101)), (Some(7036), None));
+    }
+
+    #[test]
+    fn incomplete_line_is_rejected() {
+        for line in ["\n", "200\t9\tvia_upstream\t80\tweb\tr", "x\t9\ty\t80\n"] {
+            assert_eq!(TrafficEntry::parse(line), None, "{line:?}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The channel and the identity of the gRPC streams that the agent itself opens to the zone.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use http_body_util::Either;
+use hyper::body::Incoming;
+use tonic::Status;
+use tonic::body::Body;
+
+use torii_client::root_cause;
+use torii_proto::envoy::config::core::v3::Node;
+use torii_proto::envoy::google::protobuf::value::Kind;
+use torii_proto::envoy::google::protobuf::{Struct, Value};
+
+use super::StreamForwarder;
+use crate::ProxyRequest;
+
+/// Sends requests to the zone with the proxy's current token, even after the xDS proxy shuts down.
+#[derive(Clone, Debug)]
+pub(crate) struct ZoneChannel(pub(super) Arc<StreamForwarder>);
+
+impl tower::Service<Request<Body>> for ZoneChannel {
+    type Response = Response<Incoming>;
+    type Error = Status;
+    type Future = BoxFuture<'static, Result<Self::Response, Status>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let request = self.0.readdress(request.map(Either::Right));
+        let response = request.map(|(client, request)| client.request(request));
+        Box::pin(async move {
+            let response = response.map_err(Status::unavailable)?.await;
+            response.map_err(|error| Status::unavailable(root_cause(&error)))
+        })
+    }
+}
+
+impl ProxyRequest {
+    /// Returns the node with which the proxy's Envoy identifies itself (control-plane-api §11.6),
+    /// reduced to what names the proxy and its process.
+    pub(crate) fn node(&self) -> Node {
+        let field = |name: &str, kind| (name.to_owned(), Value { kind: Some(kind) });
+        let dynamic = self.dynamic_metadata.iter();
+        let dynamic = dynamic.map(|(name, value)| field(name, Kind::StringValue(value.clone())));
+        let fields = dynamic.collect();
+        let fields = [
+            field("dynamicMetadata", Kind::StructValue(Struct { fields })),
+            field(
+                "dataplane.proxyType",
+                Kind::StringValue(self.proxy_type.to_owned()),
+            ),
+        ];
+        Node {
+            id: format!("{}.{}", self.mesh, self.name),
+            metadata: Some(Struct {
+                fields: fields.into(),
+            }),
+            ..Node::default()
+        }
+    }
+}

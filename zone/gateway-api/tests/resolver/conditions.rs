@@ -1,0 +1,230 @@
+//! The rules that the conformance suite does not check.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use torii_gateway_api::{BackendTarget, BackendUse, needs_previous_version};
+use torii_resource::gateway_api::status::{self, ACCEPTED, PARTIALLY_INVALID, RESOLVED_REFS};
+
+use crate::fixture::{MESH_SERVICE, Zone, lookup, object};
+
+const GATEWAY: &str =
+    "listeners: [{name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]";
+const PARENT: &str = "parentRefs: [{name: edge, namespace: infra}]";
+const SERVICE: &str =
+    "ports: [{name: web, port: 80, endpoints: [{address: 10.0.0.1, port: 8080}]}]";
+const ROUTE: &str = "HTTPRoute sales/shop";
+
+fn zone() -> Zone {
+    let mut zone = Zone::default();
+    zone.put("Gateway infra/edge", GATEWAY)
+        .put("BackendService sales/shop", SERVICE);
+    zone
+}
+
+fn route_to(backend: &str) -> String {
+    format!("{PARENT}\nrules: [{{backendRefs: [{backend}]}}]")
+}
+
+#[test]
+fn rule_that_envoy_would_reject_fails_alone_and_is_named() {
+    let header = |edit: &str| {
+        format!("filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {edit}}}]")
+    };
+    let rewrite = |path: &str| {
+        format!(
+            "filters: [{{type: URLRewrite, urlRewrite: {{path: {{type: ReplaceFullPath, replaceFullPath: '{path}'}}}}}}]"
+        )
+    };
+    for (rule, field) in [
+        (header("{set: [{name: Host, value: a}]}"), "set[0].name"),
+        (
+            header(r#"{add: [{name: a, value: "b\nc"}]}"#),
+            "add[0].value",
+        ),
+        (header("{remove: [':path']}"), "remove[0]"),
+        (rewrite("no-slash"), "replaceFullPath"),
+        (rewrite("/a?b=1"), "replaceFullPath"),
+        (
+            "filters: [{type: ExtensionRef, extensionRef: {name: a}}]".to_owned(),
+            "extensionRef",
+        ),
+        (
+            "filters: [{type: ExternalAuth}]".to_owned(),
+            "filters[0].type",
+        ),
+        ("timeouts: {request: soon}".to_owned(), "timeouts.request"),
+    ] {
+        let mut zone = zone();
+        zone.put(
+            ROUTE,
+            &format!("{PARENT}\nrules: [{{{rule}}}, {{backendRefs: [{{name: shop, port: 80}}]}}]"),
+        );
+        let rules = &zone.route().rules;
+        assert!(
+            rules[0].is_invalid && rules[0].matches.len() == 1 && !rules[1].is_invalid,
+            "{rule}"
+        );
+        assert!(zone.condition(ROUTE, ACCEPTED).holds());
+        let message = &zone.condition(ROUTE, PARTIALLY_INVALID).message;
+        assert!(
+            message.starts_with("Dropped Rule") && message.contains(field),
+            "{message}"
+        );
+    }
+}
+
+#[test]
+fn header_values_are_literal() {
+    let mut zone = zone();
+    let filter = "{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: a, value: '%HOSTNAME% 5%'}]}}";
+    zone.put(
+        ROUTE,
+        &format!("{PARENT}\nrules: [{{filters: [{filter}]}}]"),
+    );
+    assert_eq!(
+        zone.route().rules[0].request.values[0].value(),
+        "%%HOSTNAME%% 5%%"
+    );
+}
+
+#[test]
+fn denied_reference_reveals_nothing_and_follows_its_grant() {
+    let mut zone = zone();
+    zone.put(ROUTE, &route_to("{name: db, namespace: data, port: 80}"));
+    let denied = zone.condition(ROUTE, RESOLVED_REFS).clone();
+    assert_eq!(denied.reason, "RefNotPermitted");
+    zone.put("BackendService data/db", SERVICE);
+    assert_eq!(*zone.condition(ROUTE, RESOLVED_REFS), denied);
+    assert!(zone.edge().services.is_empty());
+
+    let grant = "from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: sales}]\nto: [{kind: Service}]";
+    zone.put("ReferenceGrant data/all global", grant);
+    assert_eq!(*zone.condition(ROUTE, RESOLVED_REFS), denied);
+    zone.put("ReferenceGrant data/all", grant);
+    assert_eq!(zone.edge().services.len(), 1);
+    zone.remove("ReferenceGrant data/all");
+    assert!(zone.edge().services.is_empty());
+}
+
+#[test]
+fn mesh_service_of_another_namespace_needs_grant() {
+    let mut zone = zone();
+    let spec = route_to(&format!(
+        "{{group: kuma.io, kind: MeshService, name: {MESH_SERVICE}}}"
+    ));
+    zone.put("HTTPRoute other/shop", &spec).put(ROUTE, &spec);
+    assert_eq!(
+        zone.condition("HTTPRoute other/shop", RESOLVED_REFS).reason,
+        "RefNotPermitted"
+    );
+    assert!(zone.condition(ROUTE, RESOLVED_REFS).holds());
+}
+
+#[test]
+fn endpoint_change_leaves_routes_unchanged_and_prefers_ready_endpoints() {
+    let mut zone = zone();
+    zone.put(ROUTE, &route_to("{name: shop, port: 80}"));
+    let before = zone.edge().listeners[0].routes.clone();
+    let terminating = "{address: 10.0.0.1, port: 8080, isTerminating: true}";
+    for (others, expected) in [
+        (", {address: 10.0.0.2, port: 8080}", "10.0.0.2"),
+        ("", "10.0.0.1"),
+    ] {
+        let spec = format!("ports: [{{name: web, port: 80, endpoints: [{terminating}{others}]}}]");
+        zone.put("BackendService sales/shop", &spec);
+        let endpoints = &zone.edge().services.values().next().unwrap().endpoints;
+        assert_eq!(
+            Vec::from_iter(endpoints.iter().map(|each| each.address.to_string())),
+            [expected]
+        );
+        assert!(before.ptr_eq(&zone.edge().listeners[0].routes));
+    }
+}
+
+#[test]
+fn invalid_backend_tls_policy_never_falls_back_to_plaintext() {
+    let mut zone = zone();
+    zone.put(ROUTE, &route_to("{name: shop, port: 80}"));
+    let policy = "targetRefs: [{kind: Service, name: shop}]\nvalidation: {hostname: shop.example.com, caCertificateRefs: [{kind: ConfigMap, name: ca}]}";
+    zone.put("BackendTLSPolicy sales/tls", policy);
+    assert_eq!(
+        zone.route().rules[0].backends[0].target,
+        BackendTarget::Invalid
+    );
+    assert!(zone.edge().services.is_empty());
+    assert_eq!(
+        zone.condition("BackendTLSPolicy sales/tls", ACCEPTED)
+            .reason,
+        "NoValidCACertificate"
+    );
+
+    let ca = include_str!("../../../render/tests/tls/prime256v1.crt");
+    zone.put(
+        "CABundle sales/ca",
+        &json!({ "certificates": ca }).to_string(),
+    );
+    assert!(zone.edge().services.values().next().unwrap().tls.is_some());
+}
+
+#[test]
+fn broken_secret_keeps_its_certificate_but_deleted_one_does_not() {
+    let mut zone = Zone::default();
+    let listener =
+        "{name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}}";
+    zone.put("Gateway infra/edge", &format!("listeners: [{listener}]"));
+    assert!(zone.edge().listeners.is_empty());
+    let pair = json!({
+        "certificate": include_str!("../../../render/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../render/tests/tls/prime256v1.key"),
+    });
+    let [valid, broken] = [pair.to_string(), "certificate: ''".to_owned()]
+        .map(|spec| object("TLSSecret infra/tls", &spec));
+    assert!(needs_previous_version(&valid, &broken));
+    zone.0
+        .put(&broken.key, Some(&broken), Some(&valid.spec))
+        .unwrap();
+    zone.0.flush(&lookup);
+    assert_eq!(zone.edge().listeners.len(), 1);
+    let conditions = &zone.status("Gateway infra/edge").listeners[0].conditions;
+    assert!(!status::find(conditions, RESOLVED_REFS).unwrap().holds());
+    zone.remove("TLSSecret infra/tls");
+    assert!(zone.edge().listeners.is_empty());
+}
+
+#[test]
+fn older_route_keeps_hostname_against_other_http_kind() {
+    let mut zone = zone();
+    let spec = format!("{PARENT}\nhostnames: [a.example.com]");
+    zone.put("GRPCRoute sales/calls 2", &spec)
+        .put("HTTPRoute sales/pages 1", &spec);
+    assert!(!zone.condition("GRPCRoute sales/calls", ACCEPTED).holds());
+    zone.remove("HTTPRoute sales/pages");
+    assert!(zone.condition("GRPCRoute sales/calls", ACCEPTED).holds());
+}
+
+#[test]
+fn only_global_route_falls_back_to_mesh_and_never_joins_local_gateway() {
+    let mut zone = Zone::default();
+    let spec = route_to("{name: cart, port: 80}");
+    zone.put("Gateway infra/edge global", GATEWAY)
+        .put("HTTPRoute sales/shop global", &spec);
+    let in_mesh = BackendTarget::Mesh(Arc::from(MESH_SERVICE), BackendUse::Http);
+    assert_eq!(zone.route().rules[0].backends[0].target, in_mesh);
+
+    zone.put("Gateway infra/edge", GATEWAY).put(ROUTE, &spec);
+    assert_eq!(
+        zone.status("Gateway infra/edge global").conditions[0].reason,
+        "NameTaken"
+    );
+    assert!(
+        !zone
+            .condition("HTTPRoute sales/shop global", ACCEPTED)
+            .holds()
+    );
+    assert_eq!(
+        zone.route().rules[0].backends[0].target,
+        BackendTarget::Invalid
+    );
+}

@@ -1,0 +1,131 @@
+//! After any sequence of changes, the resolver has the result of a new one.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use torii_gateway_api::GatewayResolver;
+use torii_resource::Resource;
+use torii_resource::gateway_api::NamespacedName;
+
+use crate::fixture::{lookup, object};
+
+/// Returns several versions of a few objects that refer to each other.
+fn versions() -> Vec<Resource> {
+    let listener = |port: u32, protocol: &str, from: &str| {
+        let namespaces = format!("{{from: {from}, selector: {{matchLabels: {{a: b}}}}}}");
+        format!(
+            "{{name: l{port}, port: {port}, protocol: {protocol}, allowedRoutes: {{namespaces: {namespaces}}}}}"
+        )
+    };
+    let listeners = [
+        listener(80, "HTTP", "All"),
+        listener(80, "TCP", "All"),
+        listener(81, "HTTP", "Selector"),
+        format!(
+            "{}, {}",
+            listener(80, "HTTP", "Same"),
+            listener(443, "HTTPS", "All")
+        ),
+    ];
+    let mut all = Vec::new();
+    for listeners in &listeners {
+        for id in ["Gateway x/one", "Gateway x/one global", "Gateway x/two"] {
+            let allowed = "allowedListeners: {namespaces: {from: All}}";
+            all.push(object(id, &format!("listeners: [{listeners}]\n{allowed}")));
+        }
+        for parent in ["one", "two"] {
+            let spec =
+                format!("parentRef: {{name: {parent}, namespace: x}}\nlisteners: [{listeners}]");
+            all.push(object("ListenerSet z/set", &spec));
+        }
+    }
+    let parents = [
+        "{name: one, namespace: x}",
+        "{name: one, namespace: x}, {name: two, namespace: x}",
+        "{kind: ListenerSet, name: set, namespace: z}",
+    ];
+    for id in [
+        "HTTPRoute x/a 1",
+        "HTTPRoute z/b 3 global",
+        "GRPCRoute z/c 2",
+        "TCPRoute x/d",
+    ] {
+        for parents in parents {
+            for backend in [
+                "{name: web, namespace: z, port: 80}",
+                "{group: kuma.io, kind: MeshService, name: cart_sales_svc_80}",
+            ] {
+                let spec = format!(
+                    "parentRefs: [{parents}]\nhostnames: [a.example.com]\nrules: [{{backendRefs: [{backend}]}}]"
+                );
+                all.push(object(id, &spec));
+            }
+        }
+    }
+    let from = |namespace| {
+        format!("{{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: {namespace}}}")
+    };
+    let grant = format!(
+        "from: [{}, {}]\nto: [{{kind: Service}}, {{group: kuma.io, kind: MeshService}}]",
+        from("x"),
+        from("z")
+    );
+    let policy = |trust| {
+        format!(
+            "targetRefs: [{{kind: Service, name: web}}]\nvalidation: {{hostname: web, wellKnownCACertificates: {trust}}}"
+        )
+    };
+    all.extend([
+        object("ReferenceGrant z/grant", &grant),
+        object("ReferenceGrant sales/grant", &grant),
+        object("KubernetesNamespace z", "labels: {a: b}"),
+        object("BackendTLSPolicy z/old 1", &policy("System")),
+        object("BackendTLSPolicy z/old 1", &policy("Unknown")),
+        object("BackendTLSPolicy z/new 2", &policy("System")),
+    ]);
+    for (port, address) in [(80, 1), (80, 2), (81, 1)] {
+        let spec = format!(
+            "ports: [{{port: {port}, endpoints: [{{address: 10.0.0.{address}, port: 1}}]}}]"
+        );
+        all.push(object("BackendService z/web", &spec));
+    }
+    all
+}
+
+/// A version, whether its object is stored or removed, and whether the batch ends.
+fn step() -> impl Strategy<Value = (Resource, bool, bool)> {
+    (
+        select(versions()),
+        proptest::bool::weighted(0.8),
+        any::<bool>(),
+    )
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(128))]
+
+    #[test]
+    fn result_does_not_depend_on_history(steps in proptest::collection::vec(step(), 1..60)) {
+        let (mut resolver, mut stored) = (GatewayResolver::default(), BTreeMap::new());
+        for (resource, is_stored, ends_batch) in &steps {
+            let current = is_stored.then_some(resource);
+            stored.insert(&resource.key, current);
+            resolver.put(&resource.key, current, None).unwrap();
+            if !ends_batch {
+                continue;
+            }
+            resolver.flush(&lookup);
+            let mut fresh = GatewayResolver::default();
+            for resource in stored.values().flatten() {
+                fresh.put(&resource.key, Some(resource), None).unwrap();
+            }
+            fresh.flush(&lookup);
+            prop_assert_eq!(resolver.statuses(), fresh.statuses());
+            for name in ["one", "two"].map(|name| NamespacedName::new("x", name)) {
+                prop_assert_eq!(resolver.gateway(&name), fresh.gateway(&name));
+            }
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of the resolver through its public interface.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+mod conditions;
+mod fixture;
+mod incremental;

@@ -1,0 +1,28 @@
+//! Forwards Gateway API objects and what they reference to the control plane, and writes the
+//! statuses that it computes back to the API server.
+//!
+//! The control plane decides everything about attachment and validity. This module only selects
+//! the objects that a Torii Gateway can reach, and adds what only Kubernetes knows to the status.
+
+mod backend_service;
+mod cache;
+mod controller;
+mod features;
+mod forwarder;
+mod key;
+mod link;
+mod mirror;
+mod object;
+mod references;
+mod selection;
+mod status;
+mod status_patch;
+#[cfg(test)]
+mod tests;
+mod watches;
+
+pub(crate) use controller::{CONTROLLER, GatewayApiContext, start};
+pub(crate) use link::{
+    GatewayDefinition, GatewayInfrastructure, GatewayInfrastructures, GatewayPort,
+    InfrastructureProblem, ProvisionerLink,
+};

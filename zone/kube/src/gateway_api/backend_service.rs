@@ -1,0 +1,158 @@
+//! Joins a Service with its EndpointSlices and with the sidecars of their pods.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use serde_json::Value;
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::{BackendEndpoint, BackendPort, BackendService};
+
+use super::references::items;
+
+/// Label with which a slice names its Service.
+pub(super) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+
+/// Returns the ports of a Service, without endpoints.
+pub(super) fn service_ports(service: Service) -> BackendService {
+    let spec = service.spec.unwrap_or_default();
+    let ports = spec.ports.into_iter().flatten().map(|port| BackendPort {
+        name: port.name.unwrap_or_default(),
+        port: port.port.unsigned_abs(),
+        protocol: port.protocol.filter(|protocol| protocol != "TCP"),
+        app_protocol: port.app_protocol,
+        endpoints: Vec::new(),
+    });
+    BackendService {
+        is_external_name: spec.type_.as_deref() == Some("ExternalName"),
+        ports: ports.collect(),
+    }
+}
+
+/// The ports of an EndpointSlice, and its endpoints that can get traffic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct SliceEndpoints {
+    /// Name of the Service.
+    pub(super) service: String,
+    /// Name and number of each port.
+    ports: Vec<(String, u16)>,
+    /// Each address, and whether it is terminating.
+    addresses: Vec<(IpAddr, bool)>,
+}
+
+impl SliceEndpoints {
+    /// Reads a slice as kube-proxy does: only the first address of an endpoint counts, a missing
+    /// `ready` or `serving` is true, and hostnames are ignored.
+    pub(super) fn new(slice: EndpointSlice) -> Self {
+        let mut labels = slice.metadata.labels.unwrap_or_default();
+        let ports = slice.ports.into_iter().flatten().filter_map(|port| {
+            let number = u16::try_from(port.port?).ok()?;
+            Some((port.name.unwrap_or_default(), number))
+        });
+        let addresses = slice
+            .endpoints
+            .into_iter()
+            .flatten()
+            .filter_map(|endpoint| {
+                let conditions = endpoint.conditions.unwrap_or_default();
+                let is_ready = conditions.ready != Some(false);
+                let is_draining =
+                    conditions.terminating == Some(true) && conditions.serving != Some(false);
+                let address = endpoint.addresses.first()?.parse().ok()?;
+                (is_ready || is_draining).then_some((address, !is_ready))
+            });
+        Self {
+            service: labels.remove(SERVICE_LABEL).unwrap_or_default(),
+            ports: ports.collect(),
+            addresses: addresses.collect(),
+        }
+    }
+
+    pub(super) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.addresses.iter().map(|(address, _)| *address)
+    }
+
+    /// Returns the endpoints of the port with this name, and whether each is terminating.
+    fn endpoints(&self, name: &str) -> impl Iterator<Item = (SocketAddr, bool)> {
+        let ports = self.ports.iter().filter(move |port| port.0 == name);
+        ports.flat_map(|&(_, port)| {
+            let addresses = self.addresses.iter();
+            addresses.map(move |&(ip, is_terminating)| (SocketAddr::new(ip, port), is_terminating))
+        })
+    }
+}
+
+/// Returns the addresses of the inbounds of a Dataplane in Universal format.
+pub(super) fn inbounds(dataplane: &Value) -> Vec<SocketAddr> {
+    let networking = &dataplane["networking"];
+    let addresses = items(&networking["inbound"]).filter_map(|inbound| {
+        let address = (inbound["address"].as_str()).or_else(|| networking["address"].as_str())?;
+        let port = u16::try_from(inbound["port"].as_u64()?).ok()?;
+        Some(SocketAddr::new(address.parse().ok()?, port))
+    });
+    addresses.collect()
+}
+
+/// The addresses at which the zone's sidecars accept traffic.
+#[derive(Default)]
+pub(super) struct SidecarInbounds {
+    by_dataplane: BTreeMap<ResourceKey, Vec<SocketAddr>>,
+    /// An address has several Dataplanes while a new pod reuses it. The last one is the newest.
+    by_address: BTreeMap<SocketAddr, Vec<ResourceKey>>,
+}
+
+impl SidecarInbounds {
+    pub(super) fn dataplanes(&self) -> impl Iterator<Item = &ResourceKey> {
+        self.by_dataplane.keys()
+    }
+
+    /// Replaces the inbounds of a Dataplane, and returns the IP addresses that this affects.
+    pub(super) fn set(&mut self, dataplane: &ResourceKey, new: Vec<SocketAddr>) -> Vec<IpAddr> {
+        let old = self.by_dataplane.remove(dataplane).unwrap_or_default();
+        for address in old.iter().filter(|address| !new.contains(address)) {
+            let owners = self.by_address.entry(*address).or_default();
+            owners.retain(|owner| owner != dataplane);
+            if owners.is_empty() {
+                self.by_address.remove(address);
+            }
+        }
+        for address in new.iter().filter(|address| !old.contains(address)) {
+            (self.by_address.entry(*address).or_default()).push(dataplane.clone());
+        }
+        let affected = old.iter().chain(&new).filter(|_| old != new);
+        let affected = affected.map(SocketAddr::ip).collect();
+        if !new.is_empty() {
+            self.by_dataplane.insert(dataplane.clone(), new);
+        }
+        affected
+    }
+
+    fn mesh_at(&self, address: SocketAddr) -> Option<String> {
+        Some(self.by_address.get(&address)?.last()?.mesh.clone())
+    }
+}
+
+/// Returns `service` with the endpoints that `slices` list under the name of each port.
+pub(super) fn with_endpoints(
+    service: &BackendService,
+    slices: &[&SliceEndpoints],
+    sidecars: &SidecarInbounds,
+) -> BackendService {
+    let mut service = service.clone();
+    for port in &mut service.ports {
+        let listed = slices.iter().flat_map(|slice| slice.endpoints(&port.name));
+        let is_tcp = port.protocol.is_none();
+        let endpoints = listed.map(|(address, is_terminating)| BackendEndpoint {
+            address: address.ip(),
+            port: address.port().into(),
+            is_terminating,
+            mesh: sidecars.mesh_at(address).filter(|_| is_tcp),
+        });
+        port.endpoints = endpoints.collect();
+        // An endpoint is in two slices while it moves. The ready one sorts first.
+        port.endpoints.sort_unstable();
+        (port.endpoints).dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
+    }
+    service
+}

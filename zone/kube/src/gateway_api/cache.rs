@@ -1,0 +1,290 @@
+//! The watched objects, which of them Torii's Gateways need, and what changed since the last round.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use serde_json::{Value, json};
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::{CONTROLLER, GatewayClass, KubernetesNamespace};
+
+use super::GatewayDefinition;
+use super::backend_service::{SidecarInbounds, SliceEndpoints, with_endpoints};
+use super::key::{WatchedKey, WatchedKind};
+use super::object::{ApiObject, CachedObject, SyncTarget};
+use super::references::grants_secret;
+use super::selection::{ObjectLinks, Selection, neighbors};
+use super::watches::ClusterEvent;
+
+/// What may be out of date because of changes to the cache.
+#[derive(Debug, Default)]
+pub(super) struct CacheChanges {
+    /// Objects whose resource may have to be written or deleted.
+    pub(super) resources: BTreeSet<WatchedKey>,
+    /// Objects whose status may have to be written.
+    pub(super) statuses: BTreeSet<WatchedKey>,
+    /// Gateways whose [`GatewayDefinition`] may have changed.
+    pub(super) definitions: BTreeSet<WatchedKey>,
+}
+
+/// The cluster as one controller sees it.
+pub(super) struct ClusterCache {
+    pub(super) target: SyncTarget,
+    objects: BTreeMap<WatchedKey, CachedObject>,
+    selection: Selection,
+    /// Each Service with its slices, and each address with the slices that list it.
+    slices: BTreeSet<(WatchedKey, WatchedKey)>,
+    addresses: BTreeSet<(IpAddr, WatchedKey)>,
+    sidecars: SidecarInbounds,
+    /// For each kind that is being listed, the objects that the list has not returned yet.
+    unlisted: BTreeMap<WatchedKind, BTreeSet<WatchedKey>>,
+    changes: CacheChanges,
+}
+
+impl ClusterCache {
+    pub(super) fn new(target: SyncTarget) -> Self {
+        Self {
+            target,
+            objects: BTreeMap::new(),
+            selection: Selection::default(),
+            slices: BTreeSet::new(),
+            addresses: BTreeSet::new(),
+            sidecars: SidecarInbounds::default(),
+            unlisted: BTreeMap::new(),
+            changes: CacheChanges::default(),
+        }
+    }
+
+    pub(super) fn apply(&mut self, event: ClusterEvent) {
+        if let ClusterEvent::Applied(key, ..) | ClusterEvent::Undecodable(key) = &event
+            && let Some(unlisted) = self.unlisted.get_mut(&key.kind)
+        {
+            unlisted.remove(key);
+        }
+        match event {
+            ClusterEvent::ListStarted(kind) => {
+                let keys = self.objects.keys().filter(|key| key.kind == kind);
+                self.unlisted.insert(kind, keys.cloned().collect());
+            }
+            ClusterEvent::ListEnded(kind) => {
+                for key in self.unlisted.remove(&kind).unwrap_or_default() {
+                    self.set(key, None, ObjectLinks::default());
+                }
+            }
+            ClusterEvent::Applied(key, object, links) => self.set(key, Some(object), links),
+            ClusterEvent::Deleted(key) => self.set(key, None, ObjectLinks::default()),
+            ClusterEvent::Undecodable(_) => {}
+        }
+    }
+
+    fn set(&mut self, key: WatchedKey, new: Option<CachedObject>, links: ObjectLinks) {
+        let old = self.objects.remove(&key);
+        let is_same = match (&old, &new) {
+            (Some(old), Some(new)) => old.has_same_resource(new),
+            _ => false,
+        };
+        if key.kind.has_status() {
+            self.changes.statuses.insert(key.clone());
+        }
+        if key.kind == WatchedKind::ListenerSet && (!is_same || ports(&old) != ports(&new)) {
+            let parents = self.selection.parents(&key).iter().chain(&links.parents);
+            self.changes.definitions.extend(parents.cloned());
+        }
+        if !is_same {
+            if let Some(CachedObject::Slice(slice)) = &old {
+                self.index_slice(&key, slice, false);
+            }
+            if let Some(CachedObject::Slice(slice)) = &new {
+                self.index_slice(&key, slice, true);
+            }
+            if key.kind == WatchedKind::ReferenceGrant {
+                (self.selection).invalidate(WatchedKind::Secret, &key.namespace);
+            }
+            self.selection.set(&key, links);
+            self.mark_changed(&key);
+        }
+        if let Some(new) = new {
+            self.objects.insert(key, new);
+        }
+    }
+
+    fn index_slice(&mut self, key: &WatchedKey, slice: &SliceEndpoints, is_present: bool) {
+        let service = WatchedKind::Service.key(&key.namespace, &slice.service);
+        self.mark_changed(&service);
+        set_member(&mut self.slices, (service, key.clone()), is_present);
+        for address in slice.addresses() {
+            set_member(&mut self.addresses, (address, key.clone()), is_present);
+        }
+    }
+
+    /// Records that the resource of an object changed. An unselected object has none.
+    fn mark_changed(&mut self, key: &WatchedKey) {
+        if self.selection.contains(key) {
+            self.changes.resources.insert(key.clone());
+            if key.kind == WatchedKind::Gateway {
+                self.changes.definitions.insert(key.clone());
+            }
+        }
+    }
+
+    /// Replaces the objects that a resource of the global control plane uses.
+    pub(super) fn set_global(&mut self, resource: &ResourceKey, references: Vec<WatchedKey>) {
+        let key = WatchedKind::GlobalResource.key(resource.kind.as_str(), &resource.name);
+        let links = ObjectLinks {
+            is_root: !references.is_empty(),
+            parents: Vec::new(),
+            references,
+        };
+        self.selection.set(&key, links);
+    }
+
+    pub(super) fn clear_global(&mut self) {
+        self.selection.clear(WatchedKind::GlobalResource);
+    }
+
+    /// Replaces the inbounds of a Dataplane.
+    pub(super) fn set_sidecar(&mut self, dataplane: &ResourceKey, inbounds: Vec<SocketAddr>) {
+        for address in self.sidecars.set(dataplane, inbounds) {
+            let services = neighbors(&self.addresses, &address).filter_map(|key| {
+                Some(WatchedKind::Service.key(&key.namespace, &self.slice(key)?.service))
+            });
+            for service in services.collect::<Vec<_>>() {
+                self.mark_changed(&service);
+            }
+        }
+    }
+
+    pub(super) fn clear_sidecars(&mut self) {
+        for dataplane in self.sidecars.dataplanes().cloned().collect::<Vec<_>>() {
+            self.set_sidecar(&dataplane, Vec::new());
+        }
+    }
+
+    /// Brings the selection up to date.
+    pub(super) fn select(&mut self) {
+        let objects = &self.objects;
+        let changed = (self.selection).update(|from, to| is_permitted(objects, from, to));
+        for key in changed {
+            if key.kind == WatchedKind::Gateway {
+                self.changes.definitions.insert(key.clone());
+            }
+            // An object that stays selected can still have a status entry for this one.
+            let affected = self.selection.needs(&key).chain([&key]);
+            let affected = affected.filter(|key| key.kind.has_status());
+            self.changes.statuses.extend(affected.cloned());
+            self.changes.resources.insert(key);
+        }
+    }
+
+    pub(super) fn take_changes(&mut self) -> CacheChanges {
+        std::mem::take(&mut self.changes)
+    }
+
+    pub(super) fn selection(&self) -> &Selection {
+        &self.selection
+    }
+
+    pub(super) fn api_object(&self, key: &WatchedKey) -> Option<&ApiObject> {
+        match self.objects.get(key)? {
+            CachedObject::Api(object) => Some(object),
+            _ => None,
+        }
+    }
+
+    fn slice(&self, key: &WatchedKey) -> Option<&SliceEndpoints> {
+        match self.objects.get(key)? {
+            CachedObject::Slice(slice) => Some(slice),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the control plane should have a resource for the object.
+    pub(super) fn is_forwarded(&self, key: &WatchedKey) -> bool {
+        self.selection.contains(key)
+            && self.objects.contains_key(key)
+            && !self.api_object(key).is_some_and(ApiObject::is_copy)
+    }
+
+    /// Returns the spec of an object's resource, or `None` if the cache does not have its data.
+    pub(super) fn spec(&self, key: &WatchedKey) -> Option<Value> {
+        match self.objects.get(key)? {
+            CachedObject::Api(object) => Some(object.spec()),
+            CachedObject::Service(service) => {
+                let slices = neighbors(&self.slices, key).filter_map(|key| self.slice(key));
+                let slices: Vec<_> = slices.collect();
+                Some(json!(with_endpoints(service, &slices, &self.sidecars)))
+            }
+            CachedObject::Namespace(labels) => Some(json!(KubernetesNamespace {
+                labels: labels.clone()
+            })),
+            CachedObject::Slice(_) | CachedObject::Unread(_) => None,
+        }
+    }
+
+    /// Returns whether a GatewayClass has Torii's controller name.
+    pub(super) fn is_torii_class(&self, class: &WatchedKey) -> bool {
+        let spec = self.api_object(class).map(ApiObject::spec::<GatewayClass>);
+        spec.is_some_and(|spec| spec.controller_name == CONTROLLER)
+    }
+
+    /// Returns the control plane of a Gateway or ListenerSet, or `None` if it is not Torii's.
+    pub(super) fn target_of(&self, key: &WatchedKey) -> Option<SyncTarget> {
+        if key.kind == WatchedKind::GatewayClass {
+            return (self.is_torii_class(key)).then(|| SyncTarget::of_class(&key.name));
+        }
+        if self.api_object(key)?.is_copy() {
+            return Some(SyncTarget::Zone);
+        }
+        self.target_of(self.selection.parents(key).first()?)
+    }
+
+    /// Returns the definition of a Gateway, or `None` if it is not selected.
+    pub(super) fn definition(&self, key: &WatchedKey) -> Option<GatewayDefinition> {
+        let gateway = self
+            .api_object(key)
+            .filter(|_| self.selection.contains(key))?;
+        let sets = self.selection.needs(key);
+        let sets = sets.take_while(|key| key.kind == WatchedKind::ListenerSet);
+        let owners = sets.filter_map(|key| self.api_object(key)).chain([gateway]);
+        Some(GatewayDefinition {
+            metadata: gateway.metadata.as_deref()?.clone(),
+            spec: gateway.spec(),
+            ports: owners.flat_map(|owner| &owner.ports).copied().collect(),
+        })
+    }
+}
+
+/// Returns whether `from` may cause `to` to be forwarded. The control plane checks all
+/// ReferenceGrants, but a private key must not even reach it without one.
+fn is_permitted(
+    objects: &BTreeMap<WatchedKey, CachedObject>,
+    from: &WatchedKey,
+    to: &WatchedKey,
+) -> bool {
+    let kind = WatchedKind::ReferenceGrant;
+    let is_granted = || {
+        let mut grants = (objects.range(kind.key(&to.namespace, "")..))
+            .take_while(|(key, _)| key.kind == kind && key.namespace == to.namespace);
+        grants.any(|(_, grant)| {
+            matches!(grant, CachedObject::Api(grant) if grants_secret(&grant.spec(), from, &to.name))
+        })
+    };
+    to.kind != WatchedKind::Secret
+        || from.kind == WatchedKind::GlobalResource
+        || from.namespace == to.namespace
+        || is_granted()
+}
+
+fn ports(object: &Option<CachedObject>) -> &[super::GatewayPort] {
+    match object {
+        Some(CachedObject::Api(object)) => &object.ports,
+        _ => &[],
+    }
+}
+
+fn set_member<T: Ord>(set: &mut BTreeSet<T>, item: T, is_member: bool) {
+    if is_member {
+        set.insert(item);
+    } else {
+        set.remove(&item);
+    }
+}

@@ -1,0 +1,326 @@
+//! The controller loop. Each round forwards all changes since the last one. Statuses are written in
+//! the background, so a slow API server never delays a change to traffic.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use kube::api::Patch;
+use kube::core::DynamicObject;
+use kube::{Api, Client};
+use serde_json::Value;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tokio_stream::wrappers::WatchStream;
+use torii_api_types::gateway_api::StatusEvent;
+use torii_resource::Kind as _;
+use torii_resource::kinds::Dataplane;
+use torii_runtime::{Readiness, clock};
+
+use super::cache::ClusterCache;
+use super::forwarder::Forwarder;
+use super::key::{WatchedKey, WatchedKind};
+use super::mirror::{self, MirrorEvent, ResourceWriter};
+use super::object::SyncTarget;
+use super::references::items;
+use super::status::StatusReports;
+use super::watches::{self, ClusterEvent, STATUS_VERSION};
+use super::{GatewayInfrastructures, ProvisionerLink, backend_service};
+use crate::cluster::{
+    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, patch_params,
+};
+use crate::control_plane::ControlPlaneClient;
+use crate::telemetry;
+
+/// Name of this controller in logs and metrics.
+pub(crate) const CONTROLLER: &str = "gateway-api";
+/// Time for which the changes to a status are collected. A route is usually accepted and served
+/// within it, which then takes one write.
+const STATUS_DELAY: Duration = Duration::from_millis(50);
+/// The same for a Gateway or ListenerSet whose generation has a status, because every new route
+/// changes its `attachedRoutes`.
+const LISTENER_STATUS_DELAY: Duration = Duration::from_millis(400);
+
+/// Clients and settings of the controller for one control plane.
+#[derive(Clone)]
+pub(crate) struct GatewayApiContext {
+    /// Kubernetes API client.
+    pub(crate) client: Client,
+    /// Readiness of the process, which waits for the initial lists.
+    pub(crate) readiness: Readiness,
+    /// Control plane that the objects are written to.
+    pub(crate) control_plane: ControlPlaneClient,
+    /// ID of this cluster.
+    pub(crate) cluster: String,
+    /// Set if the control plane is a zone. The global control plane has no proxies.
+    pub(crate) provisioner: Option<ProvisionerLink>,
+}
+
+enum ControllerEvent {
+    Cluster(ClusterEvent),
+    Resources(MirrorEvent<ResourceWriter>),
+    Sidecars(MirrorEvent<Vec<SocketAddr>>),
+    Statuses(StatusEvent),
+    Infrastructures(GatewayInfrastructures),
+}
+
+/// A list that must be complete before anything is written, because every object that it has not
+/// returned yet would look deleted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum InitialList {
+    Objects(WatchedKind),
+    Resources,
+    Sidecars,
+}
+
+struct Controller {
+    context: GatewayApiContext,
+    queue: BatchQueue<ControllerEvent, WatchedKey>,
+    awaited: BTreeSet<InitialList>,
+    watches_core_kinds: bool,
+    cache: ClusterCache,
+    forwarder: Forwarder,
+    reports: StatusReports,
+    /// Objects whose status is checked as soon as fewer writes are in flight.
+    due_statuses: BTreeSet<WatchedKey>,
+    status_writes: JoinSet<(WatchedKey, Result<(), ApiError>)>,
+}
+
+/// Starts the watches and returns the controller's loop, which ends only if a watch task fails.
+pub(crate) fn start(context: GatewayApiContext) -> impl Future<Output = ()> + Send {
+    let target = match context.provisioner {
+        Some(_) => SyncTarget::Zone,
+        None => SyncTarget::Global,
+    };
+    let mut queue = BatchQueue::new(CONTROLLER);
+    for kind in WatchedKind::API {
+        let events = watches::api_objects(kind, target, &context.client, &context.readiness);
+        queue.add_stream(events.map(ControllerEvent::Cluster));
+    }
+    let (control_plane, cluster) = (context.control_plane.clone(), context.cluster.clone());
+    queue.spawn(mirror::follow(
+        control_plane.clone(),
+        WatchedKind::stored().map(WatchedKind::descriptor).collect(),
+        move |resource| ResourceWriter::of(resource, target, &cluster),
+        queue.sink(ControllerEvent::Resources),
+    ));
+    queue.spawn(control_plane.watch_gateway_api_status(queue.sink(ControllerEvent::Statuses)));
+    if let Some(link) = &context.provisioner {
+        let changes = WatchStream::new(link.infrastructures.subscribe());
+        queue.add_stream(changes.map(ControllerEvent::Infrastructures));
+    }
+    let lists = WatchedKind::API.map(InitialList::Objects).into_iter();
+    let controller = Controller {
+        context,
+        queue,
+        awaited: lists.chain([InitialList::Resources]).collect(),
+        watches_core_kinds: false,
+        cache: ClusterCache::new(target),
+        forwarder: Forwarder::default(),
+        reports: StatusReports::default(),
+        due_statuses: BTreeSet::new(),
+        status_writes: JoinSet::new(),
+    };
+    controller.run()
+}
+
+impl Controller {
+    async fn run(mut self) {
+        loop {
+            let deadline = self.deadline();
+            tokio::select! {
+                batch = self.queue.next(deadline) => {
+                    let Some(batch) = batch else { return };
+                    batch.events.into_iter().for_each(|event| self.handle(event));
+                    self.due_statuses.extend(batch.writes);
+                }
+                Some(write) = self.status_writes.join_next() => {
+                    let Ok((key, result)) = write else { return };
+                    self.on_status_written(key, result);
+                }
+            }
+            self.cache.select();
+            if !self.watches_core_kinds && self.cache.selection().has_gateways() {
+                self.watch_core_kinds();
+            }
+            if self.awaited.is_empty() {
+                self.reconcile().await;
+            }
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        let can_write_status =
+            !self.due_statuses.is_empty() && self.status_writes.len() < MAX_CONCURRENT_WRITES;
+        let deadline = can_write_status.then(Instant::now);
+        (deadline.or_else(|| self.forwarder.deadline())).filter(|_| self.awaited.is_empty())
+    }
+
+    /// Starts the watches that a cluster without Torii Gateways does not need.
+    fn watch_core_kinds(&mut self) {
+        self.watches_core_kinds = true;
+        let (context, target) = (&self.context, self.cache.target);
+        for (kind, events) in watches::core_objects(target, &context.client, &context.readiness) {
+            self.awaited.insert(InitialList::Objects(kind));
+            self.queue.add_stream(events.map(ControllerEvent::Cluster));
+        }
+        if target == SyncTarget::Zone {
+            self.awaited.insert(InitialList::Sidecars);
+            self.queue.spawn(mirror::follow(
+                context.control_plane.clone(),
+                vec![&Dataplane::DESCRIPTOR],
+                backend_service::inbounds,
+                self.queue.sink(ControllerEvent::Sidecars),
+            ));
+        }
+    }
+
+    fn handle(&mut self, event: ControllerEvent) {
+        match event {
+            ControllerEvent::Cluster(event) => {
+                if let ClusterEvent::ListEnded(kind) = event {
+                    self.awaited.remove(&InitialList::Objects(kind));
+                }
+                self.cache.apply(event);
+            }
+            ControllerEvent::Resources(event) => self.on_resources(event),
+            ControllerEvent::Sidecars(event) => {
+                if event.is_complete {
+                    self.awaited.remove(&InitialList::Sidecars);
+                    self.cache.clear_sidecars();
+                }
+                for (dataplane, inbounds) in event.resources {
+                    self.cache.set_sidecar(&dataplane, inbounds);
+                }
+            }
+            ControllerEvent::Statuses(event) => {
+                let keys = self.reports.on_event(event, self.cache.target);
+                self.schedule_statuses(keys);
+            }
+            ControllerEvent::Infrastructures(infrastructures) => {
+                let keys = self.reports.on_infrastructures(infrastructures);
+                self.schedule_statuses(keys);
+            }
+        }
+    }
+
+    fn on_resources(&mut self, event: MirrorEvent<ResourceWriter>) {
+        if event.is_complete {
+            self.cache.clear_global();
+        }
+        let mut stored = Vec::new();
+        for (resource, writer) in event.resources {
+            let Some(kind) = WatchedKind::from_resource_type(resource.kind.as_str()) else {
+                continue;
+            };
+            let key = kind.key_of_resource(&resource.name);
+            let is_own = writer == ResourceWriter::ThisCluster;
+            if event.is_complete {
+                stored.extend(is_own.then_some(key));
+            } else {
+                self.forwarder.on_changed(key, is_own, event.revision);
+            }
+            let references = match writer {
+                ResourceWriter::Global(references) => references,
+                _ => Vec::new(),
+            };
+            self.cache.set_global(&resource, references);
+        }
+        if event.is_complete {
+            self.awaited.remove(&InitialList::Resources);
+            self.forwarder.on_listed(stored);
+            (self.forwarder).enqueue(self.cache.selection().iter().cloned());
+        }
+    }
+
+    async fn reconcile(&mut self) {
+        let (started, changes) = (Instant::now(), self.cache.take_changes());
+        let has_changes = !changes.resources.is_empty();
+        self.publish_definitions(&changes.definitions);
+        self.forwarder.enqueue(changes.resources);
+        let succeeded = self.forwarder.flush(&self.cache, &self.context).await;
+        if has_changes || !succeeded {
+            telemetry::record_reconcile(CONTROLLER, succeeded, started.elapsed());
+        }
+        let verdicts = self.forwarder.take_verdicts();
+        self.schedule_statuses(changes.statuses.into_iter().chain(verdicts));
+        self.start_status_writes();
+    }
+
+    fn publish_definitions(&self, gateways: &BTreeSet<WatchedKey>) {
+        let Some(link) = &self.context.provisioner else {
+            return;
+        };
+        link.definitions.send_if_modified(|definitions| {
+            let mut is_modified = definitions.is_none();
+            let definitions = definitions.get_or_insert_default();
+            for key in gateways {
+                let id = (key.namespace.to_string(), key.name.to_string());
+                let new = self.cache.definition(key).map(Arc::new);
+                is_modified |= definitions.remove(&id) != new;
+                definitions.extend(new.map(|new| (id, new)));
+            }
+            is_modified
+        });
+    }
+
+    fn schedule_statuses(&self, keys: impl IntoIterator<Item = WatchedKey>) {
+        for key in keys {
+            let has_listeners = matches!(key.kind, WatchedKind::Gateway | WatchedKind::ListenerSet);
+            let object = self.cache.api_object(&key).filter(|_| has_listeners);
+            let is_observed = object.is_some_and(|object| {
+                items(&object.status()["conditions"])
+                    .any(|condition| condition["observedGeneration"] == object.generation)
+            });
+            let delay = if is_observed {
+                LISTENER_STATUS_DELAY
+            } else {
+                STATUS_DELAY
+            };
+            self.queue.schedule(key, delay);
+        }
+    }
+
+    fn start_status_writes(&mut self) {
+        for _ in 0..MAX_WRITES_PER_ROUND {
+            let has_capacity = self.status_writes.len() < MAX_CONCURRENT_WRITES;
+            let Some(key) = has_capacity
+                .then(|| self.due_statuses.pop_first())
+                .flatten()
+            else {
+                return;
+            };
+            let rejection = self.forwarder.rejection(&key);
+            if let Some(patch) = (self.reports).patch(&key, &self.cache, rejection, clock::now()) {
+                let client = self.context.client.clone();
+                self.status_writes.spawn(async move {
+                    let result = write_status(client, &key, patch).await;
+                    (key, result)
+                });
+            }
+        }
+    }
+
+    fn on_status_written(&self, key: WatchedKey, result: Result<(), ApiError>) {
+        match result {
+            // After a conflict, the watch delivers the newer version, which is checked again.
+            Err(error) if !error.is_conflict() && !error.is_not_found() => {
+                tracing::warn!(object = %key, %error, "failed to write status; retrying");
+                self.queue.retry_write(key, &error);
+            }
+            _ => {}
+        }
+    }
+}
+
+async fn write_status(client: Client, key: &WatchedKey, patch: Value) -> Result<(), ApiError> {
+    let resource = key.kind.api_resource(STATUS_VERSION);
+    let api: Api<DynamicObject> = match &*key.namespace {
+        "" => Api::all_with(client, &resource),
+        namespace => Api::namespaced_with(client, namespace, &resource),
+    };
+    (api.patch_status(&key.name, &patch_params(), &Patch::Merge(patch))).await?;
+    Ok(())
+}

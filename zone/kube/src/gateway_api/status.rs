@@ -1,0 +1,202 @@
+//! Decides the status of each object, from the control plane's report and what only Kubernetes
+//! knows.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use jiff::Timestamp;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+use torii_api_types::gateway_api::StatusEvent;
+use torii_resource::gateway_api::status::{
+    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, find,
+};
+use torii_resource::gateway_api::{GatewayAddress, GatewayClass, ParentRef};
+
+use super::cache::ClusterCache;
+use super::features::SUPPORTED_FEATURES;
+use super::forwarder::ObjectRejection;
+use super::key::{WatchedKey, WatchedKind};
+use super::object::{ApiObject, SyncTarget};
+use super::references::{items, parent_key};
+use super::status_patch::{EntryOwner, StatusPatch};
+use super::{GatewayInfrastructure, GatewayInfrastructures};
+
+/// What is known about statuses besides the objects themselves.
+#[derive(Default)]
+pub(super) struct StatusReports {
+    /// The statuses of this cluster's objects.
+    own: BTreeMap<WatchedKey, ObjectStatus>,
+    /// In a zone, the statuses of the global Gateways, which their copies show.
+    global: BTreeMap<WatchedKey, ObjectStatus>,
+    infrastructures: GatewayInfrastructures,
+}
+
+impl StatusReports {
+    /// Applies an event of the control plane, and returns the objects that it affects.
+    pub(super) fn on_event(&mut self, event: StatusEvent, target: SyncTarget) -> Vec<WatchedKey> {
+        if event.full {
+            self.own.clear();
+            self.global.clear();
+        }
+        let changes = event.changes.into_iter().filter_map(|change| {
+            let kind = WatchedKind::from_resource_type(&change.kind)?;
+            let statuses = match (target, change.global) {
+                (SyncTarget::Zone, false) | (SyncTarget::Global, true) => &mut self.own,
+                (SyncTarget::Zone, true) if kind == WatchedKind::Gateway => &mut self.global,
+                _ => return None,
+            };
+            let key = kind.key(&change.namespace, &change.name);
+            match change.status {
+                Some(status) => statuses.insert(key.clone(), status),
+                None => statuses.remove(&key),
+            };
+            Some(key)
+        });
+        changes.collect()
+    }
+
+    /// Replaces the state of the Gateways' workloads, and returns the Gateways that changed.
+    pub(super) fn on_infrastructures(&mut self, new: GatewayInfrastructures) -> Vec<WatchedKey> {
+        let old = std::mem::replace(&mut self.infrastructures, new);
+        let changed = (self.infrastructures.iter()).filter(|(id, new)| old.get(*id) != Some(new));
+        changed
+            .map(|((namespace, name), _)| WatchedKind::Gateway.key(namespace, name))
+            .collect()
+    }
+
+    /// Returns the merge patch that updates an object's status, or `None` if the status is up to
+    /// date, is not Torii's, or is not known yet for the object's generation.
+    pub(super) fn patch(
+        &self,
+        key: &WatchedKey,
+        cache: &ClusterCache,
+        rejection: Option<&ObjectRejection>,
+        now: Timestamp,
+    ) -> Option<Value> {
+        let object = cache.api_object(key).filter(|_| key.kind.has_status())?;
+        let mut patch = StatusPatch::new(object, now);
+        let rejection = rejection.filter(|rejection| rejection.generation == object.generation);
+        let status = match rejection {
+            _ if !cache.selection().contains(key) => None,
+            Some(rejection) => Some(self.rejected(key, object, cache, &rejection.message)),
+            None if object.is_copy() => self.global.get(key).cloned(),
+            None => (self.own.get(key))
+                .filter(|status| status.observed_generation == object.generation)
+                .cloned(),
+        };
+        match key.kind {
+            WatchedKind::GatewayClass if cache.is_torii_class(key) => {
+                patch.set_conditions(&[class_condition(&object.spec())]);
+                let features = SUPPORTED_FEATURES.iter();
+                let features = features.map(|name| json!({ "name": name }));
+                patch.set("supportedFeatures", features.collect());
+            }
+            WatchedKind::GatewayClass => {}
+            WatchedKind::Gateway => {
+                let mut status = status?;
+                if cache.target == SyncTarget::Zone {
+                    add_infrastructure(&mut status, self.infrastructure(key, object)?);
+                }
+                patch.set_listeners(&status);
+                patch.set_addresses(&status.addresses);
+                patch.set("attachedListenerSets", json!(status.attached_listener_sets));
+            }
+            WatchedKind::ListenerSet => patch.set_listeners(&status?),
+            _ => {
+                let is_selected = cache.selection().contains(key);
+                let owner = |reference: &Value| {
+                    let parent = parent_key(reference, &key.namespace);
+                    match parent.and_then(|parent| cache.target_of(&parent)) {
+                        Some(target) if target != cache.target => EntryOwner::Other,
+                        Some(_) if is_selected => EntryOwner::This,
+                        _ => EntryOwner::Nobody,
+                    }
+                };
+                let parents = status.as_ref().map(|status| &status.parents[..]);
+                patch.set_parents(key.kind.is_route(), parents, owner);
+            }
+        }
+        patch.finish()
+    }
+
+    fn infrastructure(
+        &self,
+        key: &WatchedKey,
+        gateway: &ApiObject,
+    ) -> Option<&GatewayInfrastructure> {
+        let id = (key.namespace.to_string(), key.name.to_string());
+        let found = self.infrastructures.get(&id);
+        found.filter(|found| found.uid == gateway.uid && found.generation == gateway.generation)
+    }
+
+    /// Returns the status of an object whose current generation the control plane did not store.
+    fn rejected(
+        &self,
+        key: &WatchedKey,
+        object: &ApiObject,
+        cache: &ClusterCache,
+        cause: &str,
+    ) -> ObjectStatus {
+        let message = format!(
+            "The control plane rejected this generation, and keeps serving the previous one if there is one: {cause}"
+        );
+        let refusal = |r#type, reason| ApiCondition::new(r#type, false, reason, &*message);
+        let mut status = self.own.get(key).cloned().unwrap_or_default();
+        status.listeners.clear();
+        status.conditions = vec![refusal(ACCEPTED, "Invalid"), refusal(PROGRAMMED, "Invalid")];
+        if key.kind.is_route() {
+            let spec: Value = object.spec();
+            let parents = items(&spec["parentRefs"]).filter_map(|reference| {
+                let parent = parent_key(reference, &key.namespace)?;
+                cache.selection().contains(&parent).then_some(ParentStatus {
+                    parent_ref: ParentRef::deserialize(reference).ok()?,
+                    gateway: String::new(),
+                    conditions: vec![refusal(ACCEPTED, "UnsupportedValue")],
+                })
+            });
+            status.parents = parents.collect();
+        } else {
+            for ancestor in &mut status.parents {
+                ancestor.conditions = vec![refusal(ACCEPTED, "Invalid")];
+            }
+        }
+        status
+    }
+}
+
+fn class_condition(class: &GatewayClass) -> ApiCondition {
+    match class.parameters_ref {
+        None => ApiCondition::ok(ACCEPTED),
+        Some(_) => ApiCondition::new(
+            ACCEPTED,
+            false,
+            "InvalidParameters",
+            "spec.parametersRef is not supported. Remove it, and set spec.infrastructure.parametersRef of each Gateway instead",
+        ),
+    }
+}
+
+/// Adds a Gateway's addresses, and the reason why its pods cannot serve.
+fn add_infrastructure(status: &mut ObjectStatus, infrastructure: &GatewayInfrastructure) {
+    let addresses = infrastructure.addresses.iter().map(|value| GatewayAddress {
+        r#type: (value.parse::<IpAddr>().is_err()).then(|| "Hostname".to_owned()),
+        value: value.clone(),
+    });
+    status.addresses = addresses.collect();
+    let Some(problem) = &infrastructure.problem else {
+        return;
+    };
+    let is_accepted = find(&status.conditions, ACCEPTED).is_none_or(ApiCondition::holds);
+    let mut refuse = |r#type: &str, reason: &str| {
+        status.conditions.retain(|other| other.r#type != r#type);
+        let condition = ApiCondition::new(r#type, false, reason, &*problem.message);
+        status.conditions.push(condition);
+    };
+    if problem.is_rejection {
+        refuse(ACCEPTED, problem.reason);
+        refuse(PROGRAMMED, "Invalid");
+    } else if is_accepted {
+        refuse(PROGRAMMED, problem.reason);
+    }
+}

@@ -1,0 +1,215 @@
+//! The watches of the API server. Each Gateway API kind is watched while its CRD is served.
+
+use std::fmt::Debug;
+use std::future::ready;
+
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceDefinition, CustomResourceDefinitionStatus,
+};
+use kube::core::{DynamicObject, ObjectMeta};
+use kube::runtime::watcher::{Config, Event};
+use kube::{Api, Client, Resource};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use torii_resource::gateway_api::GROUP;
+use torii_runtime::Readiness;
+
+use super::backend_service::SERVICE_LABEL;
+use super::key::{WatchedKey, WatchedKind};
+use super::object::{ApiObject, CachedObject, SyncTarget};
+use super::selection::ObjectLinks;
+use crate::cluster::{Guarded, GuardedEvent, namespaced_name, watch, watch_config, watch_named};
+
+/// Type of the Secrets that hold certificates.
+pub(super) const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
+/// The version in which statuses are written. Every supported kind that has one is served in it.
+pub(super) const STATUS_VERSION: &str = "v1";
+
+/// A change in the cluster.
+#[derive(Debug)]
+pub(super) enum ClusterEvent {
+    /// The objects of a kind are being listed. Those that the list lacks no longer exist.
+    ListStarted(WatchedKind),
+    ListEnded(WatchedKind),
+    Applied(WatchedKey, CachedObject, ObjectLinks),
+    /// The object exists but cannot be decoded, so its last version stays in use.
+    Undecodable(WatchedKey),
+    Deleted(WatchedKey),
+}
+
+type ClusterEvents = BoxStream<'static, ClusterEvent>;
+
+/// A CRD without its schemas.
+#[derive(Clone, Debug, Default, Deserialize, Resource)]
+#[resource(inherit = CustomResourceDefinition)]
+#[serde(default)]
+struct SlimCrd {
+    metadata: ObjectMeta,
+    spec: SlimCrdSpec,
+    status: CustomResourceDefinitionStatus,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+struct SlimCrdSpec {
+    versions: Vec<SlimCrdVersion>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct SlimCrdVersion {
+    name: String,
+    served: bool,
+}
+
+impl SlimCrd {
+    /// Returns the version to watch, or `None` if the API server serves none that Torii reads.
+    fn served_version(&self, kind: WatchedKind) -> Option<&'static str> {
+        let mut conditions = self.status.conditions.iter().flatten();
+        let is_established = conditions.any(|it| it.type_ == "Established" && it.status == "True");
+        // ReferenceGrant has been `v1` only since Gateway API 1.5.
+        let older = (!kind.has_status()).then_some("v1beta1");
+        [STATUS_VERSION].into_iter().chain(older).find(|name| {
+            let mut versions = self.spec.versions.iter();
+            is_established && versions.any(|version| version.served && version.name == *name)
+        })
+    }
+}
+
+/// Watches one of [`WatchedKind::API`]. While its CRD is missing, it has an empty list.
+pub(super) fn api_objects(
+    kind: WatchedKind,
+    target: SyncTarget,
+    client: &Client,
+    readiness: &Readiness,
+) -> ClusterEvents {
+    let (client, readiness) = (client.clone(), readiness.clone());
+    let crd = format!("{}.{GROUP}", kind.descriptor().plural);
+    let mut current = None;
+    let watches = watch_named::<SlimCrd>(Api::all(client.clone()), &crd)
+        .map(move |crd| crd?.served_version(kind))
+        .filter(move |version| ready(current.replace(*version) != Some(*version)))
+        .map(move |version| {
+            let Some(version) = version else {
+                tracing::info!(
+                    crd,
+                    "Gateway API kind is disabled until its CRD is installed"
+                );
+                let empty = [ClusterEvent::ListStarted, ClusterEvent::ListEnded];
+                return stream::iter(empty.map(|event| event(kind))).boxed();
+            };
+            tracing::info!(crd, version, "watching Gateway API kind");
+            let api = Api::all_with(client.clone(), &kind.api_resource(version));
+            let convert = move |object: DynamicObject| {
+                let (object, links) = ApiObject::new(kind, object, target);
+                (CachedObject::Api(Box::new(object)), links)
+            };
+            let events = watch(api, watch_config(), &readiness);
+            (events.map(move |event| to_event(kind, event, convert))).boxed()
+        });
+    latest(watches.boxed())
+}
+
+/// Watches the core kinds that Gateway API objects refer to. Returns each kind with its events.
+///
+/// Only the metadata of Secrets and ConfigMaps is watched, so that the data of those that no
+/// Gateway uses never reaches this process.
+pub(super) fn core_objects(
+    target: SyncTarget,
+    client: &Client,
+    readiness: &Readiness,
+) -> Vec<(WatchedKind, ClusterEvents)> {
+    let (all, access) = (watch_config, (client, readiness));
+    let certificates = all().fields(&format!("type={TLS_SECRET_TYPE}"));
+    let mut watches = vec![
+        core_kind(
+            WatchedKind::Namespace,
+            all(),
+            access,
+            CachedObject::from_namespace,
+        ),
+        core_kind(
+            WatchedKind::Secret,
+            certificates,
+            access,
+            CachedObject::unread::<Secret>,
+        ),
+        core_kind(
+            WatchedKind::ConfigMap,
+            all(),
+            access,
+            CachedObject::unread::<ConfigMap>,
+        ),
+    ];
+    if target == SyncTarget::Zone {
+        let of_services = all().labels(SERVICE_LABEL);
+        watches.extend([
+            core_kind(
+                WatchedKind::Service,
+                all(),
+                access,
+                CachedObject::from_service,
+            ),
+            core_kind(
+                WatchedKind::EndpointSlice,
+                of_services,
+                access,
+                CachedObject::from_slice,
+            ),
+        ]);
+    }
+    watches
+}
+
+fn core_kind<K>(
+    kind: WatchedKind,
+    config: Config,
+    (client, readiness): (&Client, &Readiness),
+    convert: fn(K) -> CachedObject,
+) -> (WatchedKind, ClusterEvents)
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    let convert = move |object| (convert(object), ObjectLinks::default());
+    let events = watch(Api::all(client.clone()), config, readiness);
+    let events = events.map(move |event| to_event(kind, event, convert));
+    (kind, events.boxed())
+}
+
+fn to_event<K: Resource>(
+    kind: WatchedKind,
+    event: GuardedEvent<K>,
+    convert: impl Fn(K) -> (CachedObject, ObjectLinks),
+) -> ClusterEvent {
+    let key_of = |object: &Guarded<K>| {
+        let (namespace, name) = namespaced_name(object);
+        kind.key(&namespace, &name)
+    };
+    match event {
+        Event::Init => ClusterEvent::ListStarted(kind),
+        Event::InitDone => ClusterEvent::ListEnded(kind),
+        Event::Delete(object) => ClusterEvent::Deleted(key_of(&object)),
+        Event::InitApply(object) | Event::Apply(object) => {
+            let key = key_of(&object);
+            match object.0.map(convert) {
+                Ok((object, links)) => ClusterEvent::Applied(key, object, links),
+                Err(_) => ClusterEvent::Undecodable(key),
+            }
+        }
+    }
+}
+
+/// Yields the events of the most recent watch, and drops each watch when the next one arrives.
+fn latest(watches: BoxStream<'static, ClusterEvents>) -> ClusterEvents {
+    let state = (watches, stream::empty().boxed().fuse());
+    let events = stream::unfold(state, |(mut watches, mut events)| async move {
+        loop {
+            tokio::select! {
+                watch = watches.next() => events = watch?.fuse(),
+                Some(event) = events.next() => return Some((event, (watches, events))),
+            }
+        }
+    });
+    events.boxed()
+}

@@ -1,0 +1,168 @@
+//! Computes the objects of a Gateway.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use torii_resource::gateway_api::{self, GATEWAY_TAG, GatewayAddress, NamespacedName};
+use torii_resource::tags::{SERVICE, Tags};
+
+use super::parameters::GatewayParameters;
+use crate::gateway_api::{GatewayDefinition, GatewayPort, InfrastructureProblem};
+use crate::gateway_instance::{
+    GatewaySettings, GatewayWorkload, ObservedInstance, ServiceType, TemplateMeta, WorkloadObjects,
+    record_digest, resolve_mesh, service_port,
+};
+use crate::proxy::ProxyAnnotations;
+
+/// Maximum length of a Service name and of a label value.
+const MAX_LABEL_LEN: usize = 63;
+/// The label that Gateway API defines for the objects that are created for a Gateway.
+const GATEWAY_NAME_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
+/// The label that selects the pods. Unlike `app`, no application has it, and unlike
+/// [`GATEWAY_NAME_LABEL`], the pods of other implementations do not either.
+const SELECTOR_LABEL: &str = "torii.io/deployment";
+/// Deployment annotation with the class that the Gateway had.
+pub(super) const CLASS_ANNOTATION: &str = "torii.io/gateway-class";
+
+/// A Gateway whose parameters and addresses are valid.
+#[derive(Debug)]
+pub(super) struct DesiredGateway<'a> {
+    pub(super) definition: &'a GatewayDefinition,
+    pub(super) workload: GatewayWorkload,
+    /// The IP addresses in `spec.addresses`.
+    pub(super) requested: Vec<IpAddr>,
+    proxy_annotations: ProxyAnnotations,
+}
+
+impl<'a> DesiredGateway<'a> {
+    /// Combines a Gateway with its parameters, or with the reason why they are unavailable.
+    ///
+    /// # Errors
+    /// Returns why the Gateway is not accepted.
+    pub(super) fn new(
+        definition: &'a GatewayDefinition,
+        parameters: Result<GatewayParameters, String>,
+    ) -> Result<Self, InfrastructureProblem> {
+        let rejection = |reason, message| InfrastructureProblem {
+            is_rejection: true,
+            reason,
+            message,
+        };
+        let (mut spec, proxy_annotations) = (parameters.and_then(GatewayParameters::settings))
+            .map_err(|message| rejection("InvalidParameters", message))?;
+        let requested = requested_addresses(&definition.spec.addresses)
+            .map_err(|message| rejection("UnsupportedAddress", message))?;
+        if let (Some(first), ServiceType::LoadBalancer) = (requested.first(), spec.service_type) {
+            spec.service_template.spec.load_balancer_ip = first.to_string();
+        }
+        let owner = owner_reference(definition);
+        let namespace = definition.metadata.namespace.clone().unwrap_or_default();
+        let gateway = NamespacedName::new(&namespace, &owner.name);
+        let name = object_name(&owner.name);
+        let infrastructure = definition.spec.infrastructure.clone().unwrap_or_default();
+        let mut metadata = TemplateMeta {
+            annotations: infrastructure.annotations,
+            labels: infrastructure.labels,
+        };
+        let fits = owner.name.len() <= MAX_LABEL_LEN;
+        let label = if fits { &owner.name } else { &name };
+        (metadata.labels).insert(GATEWAY_NAME_LABEL.to_owned(), label.clone());
+        let workload = GatewayWorkload {
+            selector: BTreeMap::from([(SELECTOR_LABEL.to_owned(), name.clone())]),
+            tags: Tags::from([
+                (SERVICE.to_owned(), gateway_api::service_name(&gateway)),
+                (GATEWAY_TAG.to_owned(), gateway.to_string()),
+            ]),
+            name,
+            namespace,
+            owner,
+            metadata,
+            spec,
+        };
+        Ok(Self {
+            definition,
+            workload,
+            requested,
+            proxy_annotations,
+        })
+    }
+
+    /// Returns the objects to apply, or `None` if there are no ports, which a Service needs.
+    pub(super) fn objects(
+        &self,
+        settings: &GatewaySettings,
+        observed: &ObservedInstance,
+        now: Timestamp,
+    ) -> Option<WorkloadObjects> {
+        let definition = self.definition;
+        if definition.ports.is_empty() {
+            return None;
+        }
+        let ports = (definition.ports.iter()).map(|&GatewayPort { number, is_udp }| {
+            let protocol = if is_udp { "UDP" } else { "TCP" };
+            let name = format!("{}-{number}", protocol.to_lowercase());
+            service_port(name, protocol, number.into())
+        });
+        let mesh = resolve_mesh((definition.metadata.labels.as_ref(), None), None);
+        let (listeners, annotations) = ((mesh, ports.collect()), &self.proxy_annotations);
+        let mut objects = (self.workload).objects(listeners, annotations, settings, observed, now);
+        let class = definition.spec.gateway_class_name.clone();
+        let annotations = objects
+            .deployment
+            .metadata
+            .annotations
+            .get_or_insert_default();
+        annotations.insert(CLASS_ANNOTATION.to_owned(), class);
+        record_digest(&mut objects.service);
+        record_digest(&mut objects.deployment);
+        Some(objects)
+    }
+}
+
+/// Returns the reference with which a Gateway controls its objects.
+pub(super) fn owner_reference(definition: &GatewayDefinition) -> OwnerReference {
+    OwnerReference {
+        api_version: format!("{}/v1", gateway_api::GROUP),
+        kind: "Gateway".to_owned(),
+        name: definition.metadata.name.clone().unwrap_or_default(),
+        uid: definition.metadata.uid.clone().unwrap_or_default(),
+        controller: Some(true),
+        block_owner_deletion: Some(true),
+    }
+}
+
+/// Returns the name of a Gateway's Deployment and Service: `NAME-torii` if a Service can have that
+/// name (RFC 1035), and otherwise a shortened form with a hash of the Gateway's name.
+pub(super) fn object_name(gateway: &str) -> String {
+    const SUFFIX: &str = "-torii";
+    const HASH_LEN: usize = 8;
+    let mut stem = gateway.replace('.', "-");
+    if !stem.starts_with(|first: char| first.is_ascii_lowercase()) {
+        stem.insert_str(0, "gateway-");
+    }
+    if stem == gateway && stem.len() + SUFFIX.len() <= MAX_LABEL_LEN {
+        return format!("{stem}{SUFFIX}");
+    }
+    stem.truncate(stem.floor_char_boundary(MAX_LABEL_LEN - SUFFIX.len() - HASH_LEN - 1));
+    let hash = blake3::hash(gateway.as_bytes()).to_hex();
+    format!("{stem}-{hash:.HASH_LEN$}{SUFFIX}", hash = hash.as_str())
+}
+
+/// Returns the IP addresses to request. An address without a value accepts any.
+fn requested_addresses(addresses: &[GatewayAddress]) -> Result<Vec<IpAddr>, String> {
+    let parse = |(index, address): (usize, &GatewayAddress)| match address.r#type.as_deref() {
+        None | Some("IPAddress") if address.value.is_empty() => None,
+        None | Some("IPAddress") => Some(address.value.parse().map_err(|_| {
+            format!(
+                "spec.addresses[{index}].value: {:?} is not an IP address",
+                address.value
+            )
+        })),
+        Some(other) => Some(Err(format!(
+            "spec.addresses[{index}].type: {other} is not supported. Use IPAddress, or remove the address"
+        ))),
+    };
+    addresses.iter().enumerate().filter_map(parse).collect()
+}

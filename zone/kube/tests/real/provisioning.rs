@@ -1,0 +1,71 @@
+//! The controller that deploys Gateways.
+
+use crate::fixture::{Fixture, condition};
+
+const CLASS: &str = "
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata: { name: torii }
+spec: { controllerName: torii.io/gateway-controller }
+";
+
+fn gateway(class: &str, listener: &str) -> String {
+    format!(
+        "
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {{ name: edge, namespace: default }}
+spec:
+  gatewayClassName: {class}
+  infrastructure: {{ parametersRef: {{ group: torii.io, kind: GatewayParameters, name: small }} }}
+  listeners: [{{ name: http, protocol: HTTP, port: 80 }}, {listener}]
+"
+    )
+}
+
+fn parameters(replicas: u8) -> String {
+    format!(
+        "
+apiVersion: torii.io/v1alpha1
+kind: GatewayParameters
+metadata: {{ name: small, namespace: default }}
+spec: {{ replicas: {replicas}, serviceType: ClusterIP }}
+"
+    )
+}
+
+#[test]
+#[ignore = "needs Kubernetes, Go"]
+fn gateway_objects_follow_its_parameters_listeners_and_class() {
+    let mut fixture = Fixture::new(60);
+    fixture.install_gateway_api("v1.6.3");
+    fixture.start_zone();
+    fixture.start_controllers();
+    fixture.apply(CLASS);
+    let reason = |kind| condition("gateway edge", kind, "reason");
+    fixture.apply(&gateway("torii", ""));
+    fixture.wait_for_output(&reason("Accepted"), "InvalidParameters");
+
+    // A Service with the generated name already exists and has another owner.
+    fixture.run("create service clusterip edge-torii --tcp=1");
+    fixture.apply(&parameters(2));
+    fixture.wait_for_output(&reason("Programmed"), "NoResources");
+    fixture.run("delete service edge-torii");
+    let replicas = "get deployment edge-torii -o jsonpath={.spec.replicas}";
+    fixture.wait_for_output(replicas, "2");
+    fixture.apply(&parameters(3));
+    fixture.wait_for_output(replicas, "3");
+
+    let ports = "get service edge-torii -o jsonpath={.spec.ports[*].name}";
+    fixture.apply(&gateway("torii", "{ name: dns, protocol: UDP, port: 53 }"));
+    fixture.wait_for_output(ports, "udp-53 tcp-80");
+    fixture.run("delete service edge-torii");
+    fixture.wait_for_output(ports, "udp-53 tcp-80");
+    let address = fixture.run("get service edge-torii -o jsonpath={.spec.clusterIP}");
+    let addresses = "get gateway edge -o jsonpath={.status.addresses[*].value}";
+    fixture.wait_for_output(addresses, &address);
+
+    fixture.apply(&gateway("other", ""));
+    let objects = || fixture.kubectl("get deployments,services,secrets -o name", "");
+    fixture.wait_for(objects, |names| !names.contains("edge"));
+}

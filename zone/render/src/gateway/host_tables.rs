@@ -1,0 +1,76 @@
+//! Encodes a route table as one route configuration per exact host and one for the wildcards, in time
+//! proportional to the hosts that changed (decision 011).
+//!
+//! The result is what `scoped_routes` would split the whole table into, without ever encoding the
+//! whole table.
+
+use std::sync::Arc;
+
+use imbl::ordmap::DiffItem;
+
+use torii_ir as ir;
+
+use crate::gateway::route_table::EncodedTable;
+use crate::resource::XdsSnapshot;
+use crate::scoped_routes;
+
+/// The most recently encoded version of one route table.
+#[derive(Debug, Default)]
+pub(super) struct HostTables {
+    tags_header: Arc<str>,
+    exact: ir::ExactHosts,
+    wildcards: Option<Arc<ir::RouteTable>>,
+    encoded_wildcards: EncodedTable,
+}
+
+impl HostTables {
+    /// Updates the parts of the table `name` in `snapshot`.
+    pub(super) fn update(
+        &mut self,
+        name: &str,
+        (table, exact): (&ir::RouteTable, &ir::ExactHosts),
+        snapshot: &mut XdsSnapshot,
+    ) {
+        if self.tags_header != table.tags_header {
+            std::mem::take(self).remove_from(name, snapshot);
+            self.tags_header = table.tags_header.clone();
+        }
+        let part = |hosts| {
+            Arc::new(ir::RouteTable {
+                tags_header: table.tags_header.clone(),
+                hosts,
+                exact_hosts: None,
+            })
+        };
+        for change in self.exact.diff(exact) {
+            match change {
+                DiffItem::Add(_, host) | DiffItem::Update { new: (_, host), .. } => {
+                    let encoded = EncodedTable::default().update(name, &part(vec![host.clone()]));
+                    if let Some(encoded) = encoded {
+                        scoped_routes::insert_host(&encoded, snapshot);
+                    }
+                }
+                DiffItem::Remove(domain, _) => scoped_routes::remove_part(name, domain, snapshot),
+            }
+        }
+        self.exact = exact.clone();
+        let is_current = |last: &Arc<ir::RouteTable>| {
+            let mut pairs = last.hosts.iter().zip(&table.hosts);
+            last.hosts.len() == table.hosts.len() && pairs.all(|(old, new)| Arc::ptr_eq(old, new))
+        };
+        let wildcards = self.wildcards.take().filter(is_current);
+        let wildcards = wildcards.unwrap_or_else(|| part(table.hosts.clone()));
+        if let Some(encoded) = self.encoded_wildcards.update(name, &wildcards) {
+            scoped_routes::insert_common(&encoded, snapshot);
+        }
+        self.wildcards = Some(wildcards);
+    }
+
+    /// Removes all parts of the table `name` from `snapshot`.
+    pub(super) fn remove_from(self, name: &str, snapshot: &mut XdsSnapshot) {
+        let domains = self.exact.keys().map(|domain| &**domain);
+        for domain in domains.chain([ir::name::ANY_HOST]) {
+            scoped_routes::remove_part(name, domain, snapshot);
+        }
+    }
+}

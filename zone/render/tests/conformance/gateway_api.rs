@@ -1,0 +1,8 @@
+//! HTTPRoutes and GRPCRoutes with a real Envoy. Every request is also explained, and both must have
+//! the expected outcome.
+
+mod browser;
+mod filters;
+mod fixture;
+mod manifests;
+mod routing;

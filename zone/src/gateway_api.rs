@@ -1,0 +1,241 @@
+//! The status of the zone's Gateway API objects: the resolver's conditions, completed with what
+//! the proxies have acknowledged.
+//!
+//! The engine only hands over a persistent map, after it has published the snapshots. All other
+//! work happens in the readers, so status never delays a change of traffic.
+
+mod conditions;
+mod tracker;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use torii_ads::ProxyStatusTable;
+use torii_api::gateway_api_status::PublishedStatuses;
+use torii_api_types::gateway_api::{GatewayDeployment, StatusMap};
+use torii_mesh::ProxyId;
+use torii_resource::gateway_api::{GATEWAY_TAG, NamespacedName};
+use torii_resource::kinds::Dataplane;
+use torii_resource::{Resource, Revision};
+use torii_store::{Error, Proposal, Store, View};
+
+use crate::engine::snapshot_cache::SnapshotCache;
+use crate::engine::{EngineHandle, EngineStatus};
+use conditions::GatewayProxies;
+pub(crate) use tracker::ResolvedStatuses;
+use tracker::StatusTracker;
+
+/// How long after the start of the zone a known proxy may take to reconnect before its Gateway is
+/// reported as not programmed. Envoy reconnects with a backoff of up to 30 s.
+const RECONNECT_WAIT: Duration = Duration::from_secs(60);
+/// How long changes are collected for the watchers. An ACK usually takes less, so most changes are
+/// published once, with their final conditions.
+const BATCH_DELAY: Duration = Duration::from_millis(20);
+/// Metadata key of the [`GatewayDeployment`]s as JSON. Only a zone on Kubernetes has it.
+const DEPLOYMENTS_KEY: &str = "gateway-deployments";
+
+/// Computes and publishes the statuses. Clones share the same state.
+#[derive(Clone, Debug)]
+pub(crate) struct GatewayApiStatus {
+    store: Store,
+    engine: EngineHandle,
+    snapshots: SnapshotCache,
+    status_table: ProxyStatusTable,
+    reconnect_deadline: Instant,
+    state: Arc<Mutex<State>>,
+    published: watch::Sender<Option<StatusMap>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    tracker: StatusTracker,
+    /// The engine status whose problems the tracker has.
+    engine_status: Arc<EngineStatus>,
+    dataplanes: BTreeMap<ProxyId, GatewayDataplane>,
+    /// The stored deployments, and their decoded form.
+    deployments: Option<(Bytes, Vec<GatewayDeployment>)>,
+}
+
+/// What status needs from the Dataplane of a builtin gateway.
+#[derive(Debug)]
+struct GatewayDataplane {
+    resource: Arc<Resource>,
+    gateway: Option<NamespacedName>,
+    address: String,
+}
+
+impl GatewayDataplane {
+    fn new(resource: &Arc<Resource>) -> Self {
+        let networking = resource.decode::<Dataplane>().ok();
+        let networking = networking.and_then(|it| it.networking).unwrap_or_default();
+        let tags = networking.gateway.unwrap_or_default().tags;
+        Self {
+            resource: Arc::clone(resource),
+            gateway: (tags.get(GATEWAY_TAG)).and_then(|tag| NamespacedName::parse(tag)),
+            address: match networking.advertised_address.is_empty() {
+                true => networking.address,
+                false => networking.advertised_address,
+            },
+        }
+    }
+}
+
+impl GatewayApiStatus {
+    pub(crate) fn new(
+        store: Store,
+        engine: EngineHandle,
+        snapshots: SnapshotCache,
+        status_table: ProxyStatusTable,
+    ) -> Self {
+        Self {
+            store,
+            engine,
+            snapshots,
+            status_table,
+            reconnect_deadline: Instant::now() + RECONNECT_WAIT,
+            state: Arc::default(),
+            published: watch::Sender::new(None),
+        }
+    }
+
+    /// Returns the statuses for watchers, which may be slightly behind [`Self::current`].
+    pub(crate) fn published(&self) -> PublishedStatuses {
+        PublishedStatuses(self.published.subscribe())
+    }
+
+    /// Returns statuses that are at least as new as the engine's progress, or `None` until the
+    /// engine has loaded the store.
+    pub(crate) fn current(&self) -> Option<StatusMap> {
+        // The state is consistent after every statement, so poisoning can be ignored.
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        // Read these first, so that the snapshots and problems read later are no older.
+        let resolved = self.engine.resolved_statuses().borrow().clone()?;
+        let view = self.store.view();
+        let proxies = match resolved.statuses.is_empty() {
+            true => BTreeMap::new(),
+            false => self.proxies(&mut state, &view, resolved.revision),
+        };
+        let engine_status = Arc::clone(&self.engine.status().borrow());
+        if !Arc::ptr_eq(&engine_status, &state.engine_status) {
+            state.tracker.set_problems(&engine_status.problems);
+            state.engine_status = engine_status;
+        }
+        let resource = |key: &_| view.get(key).cloned();
+        Some(state.tracker.update(&resolved, proxies, resource))
+    }
+
+    /// Publishes the statuses as they change. Returns when the engine stops.
+    pub(crate) async fn run(self) {
+        let mut resolved = self.engine.resolved_statuses();
+        let mut engine_status = self.engine.status();
+        let mut proxies = self.status_table.subscribe();
+        loop {
+            let is_starting = Instant::now() < self.reconnect_deadline;
+            resolved.mark_unchanged();
+            engine_status.mark_unchanged();
+            proxies.mark_unchanged();
+            self.publish();
+            tokio::select! {
+                changed = resolved.changed() => if changed.is_err() {
+                    return;
+                },
+                Ok(()) = engine_status.changed() => {}
+                Ok(()) = proxies.changed() => {}
+                () = sleep_until(self.reconnect_deadline), if is_starting => {}
+            }
+            sleep(BATCH_DELAY).await;
+        }
+    }
+
+    /// Stores what the Kubernetes cluster runs for the global Gateways, so that their addresses are
+    /// known after a restart.
+    ///
+    /// # Errors
+    /// Fails if the store rejects the write.
+    pub(crate) async fn set_deployments(&self, list: &[GatewayDeployment]) -> Result<(), Error> {
+        let json = Bytes::from(serde_json::to_vec(list).unwrap_or_default());
+        if self.store.view().metadata_value(DEPLOYMENTS_KEY) != Some(&json) {
+            let proposal = Proposal {
+                metadata: [(DEPLOYMENTS_KEY.to_owned(), Some(json))].into(),
+                ..Proposal::default()
+            };
+            self.store.propose(proposal).await?;
+            self.publish();
+        }
+        Ok(())
+    }
+
+    fn publish(&self) {
+        // Computed under the channel's lock, so that an older result cannot replace a newer one.
+        self.published.send_if_modified(|published| {
+            let current = self.current();
+            let is_same = match (&*published, &current) {
+                (Some(published), Some(current)) => published.ptr_eq(current),
+                (published, current) => published.is_none() && current.is_none(),
+            };
+            *published = current;
+            !is_same
+        });
+    }
+
+    /// Returns the state of each Gateway's proxies. A proxy that has its latest snapshot has
+    /// everything up to `revision`.
+    fn proxies(
+        &self,
+        state: &mut State,
+        view: &View,
+        revision: Revision,
+    ) -> BTreeMap<NamespacedName, GatewayProxies> {
+        let stored = view.metadata_value(DEPLOYMENTS_KEY);
+        if state.deployments.as_ref().map(|(json, _)| json) != stored {
+            let decode = |json: &Bytes| serde_json::from_slice(json).unwrap_or_default();
+            state.deployments = stored.map(|json| (json.clone(), decode(json)));
+        }
+        let engine_status = Arc::clone(&self.engine.status().borrow());
+        let (expected, dataplanes) = (&engine_status.gateways, &mut state.dataplanes);
+        dataplanes.retain(|id, _| expected.contains_key(id));
+        let mut gateways = BTreeMap::<NamespacedName, GatewayProxies>::new();
+        for (id, _) in expected.iter().filter(|(_, served)| served.is_some()) {
+            let Some(resource) = view.get(&id.key()) else {
+                continue;
+            };
+            if (dataplanes.get(id)).is_none_or(|known| !Arc::ptr_eq(&known.resource, resource)) {
+                dataplanes.insert(id.clone(), GatewayDataplane::new(resource));
+            }
+            let Some(GatewayDataplane {
+                gateway: Some(gateway),
+                address,
+                ..
+            }) = dataplanes.get(id)
+            else {
+                continue;
+            };
+            let proxies = gateways.entry(gateway.clone()).or_default();
+            // On Kubernetes, clients connect to the Service and not to the pods.
+            if state.deployments.is_none() {
+                proxies.add_address(address);
+            }
+            let desired = self.snapshots.desired(id);
+            match self.status_table.get(id) {
+                Some(status) if status.connected => {
+                    let published = desired.map(|desired| desired.local_revision);
+                    let has_latest = published.is_some() && status.applied >= published;
+                    let applied = status.applied.max(has_latest.then_some(revision));
+                    proxies.add_connected(id, applied, status.rejections.first());
+                }
+                None if Instant::now() < self.reconnect_deadline => proxies.add_reconnecting(),
+                _ => {}
+            }
+        }
+        for deployment in state.deployments.iter().flat_map(|(_, list)| list) {
+            let gateway = NamespacedName::new(&deployment.namespace, &deployment.name);
+            gateways.entry(gateway).or_default().deploy(deployment);
+        }
+        gateways
+    }
+}

@@ -1,0 +1,320 @@
+//! Keeps the complete status of every object, and recomputes only those that a change affects.
+//! Pure: no I/O, clock or randomness.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use torii_api_types::gateway_api::{ApiObjectId, StatusMap, changed_entries, reason};
+use torii_proto::torii::status::v1::{Category, Problem};
+use torii_resource::gateway_api::status::{
+    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, SERVED, find,
+};
+use torii_resource::gateway_api::{self, ListenerSet, NamespacedName, SourceMeta};
+use torii_resource::{Resource, ResourceKey, Revision};
+
+use super::conditions::{GatewayProxies, MAX_MESSAGE_CHARS};
+
+const GATEWAY: &str = "Gateway";
+const LISTENER_SET: &str = "ListenerSet";
+
+/// The resolver's statuses, whose effects are in all published snapshots.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ResolvedStatuses {
+    pub(crate) statuses: OrdMap<ResourceKey, Arc<ObjectStatus>>,
+    /// The local revision at which they last changed.
+    pub(crate) revision: Revision,
+}
+
+/// The kind and name of a Gateway or ListenerSet. Of a local and a global one with the same name,
+/// the resolver accepts only one.
+type Parent = (&'static str, NamespacedName);
+type KeysByParent = BTreeMap<Parent, BTreeSet<Arc<ResourceKey>>>;
+
+#[derive(Debug)]
+struct TrackedObject {
+    id: ApiObjectId,
+    generation: i64,
+    /// The Gateways whose proxies serve it, and the ListenerSets that it is attached to.
+    parents: Vec<Parent>,
+    /// The local revision at which `generation` or `parents` changed. Other changes, such as a
+    /// Gateway's number of routes, do not make it wait for Envoy again.
+    since: Revision,
+}
+
+/// The listeners of a Gateway or ListenerSet that the resolver refused.
+#[derive(Debug, PartialEq, Eq)]
+struct InvalidListeners {
+    names: Vec<String>,
+    is_all: bool,
+}
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(super) struct StatusTracker {
+    resolved: OrdMap<ResourceKey, Arc<ObjectStatus>>,
+    objects: BTreeMap<Arc<ResourceKey>, TrackedObject>,
+    proxies: BTreeMap<NamespacedName, GatewayProxies>,
+    dependents: KeysByParent,
+    /// The dependents whose status can change with the next ACK, and the Gateways themselves.
+    waiting: KeysByParent,
+    invalid_listeners: BTreeMap<ApiObjectId, InvalidListeners>,
+    /// The diagnostics of each route, as one message.
+    notes: BTreeMap<ResourceKey, String>,
+    dirty: BTreeSet<Arc<ResourceKey>>,
+    statuses: StatusMap,
+}
+
+impl StatusTracker {
+    /// Takes the diagnostics of routes from the zone's problems.
+    pub(super) fn set_problems(&mut self, problems: &[Problem]) {
+        let mut notes = BTreeMap::<ResourceKey, String>::new();
+        // Traffic problems come and go with Envoy's counters, and each change would be a write.
+        let problems = problems.iter().filter(|problem| {
+            gateway_api::is_kind(&problem.kind) && problem.category() != Category::Traffic
+        });
+        for problem in problems {
+            let key = ResourceKey::new(&problem.kind, "", &problem.name);
+            let note = notes.entry(key).or_default();
+            if note.len() < MAX_MESSAGE_CHARS {
+                note.push_str(if note.is_empty() { "" } else { "; " });
+                if !problem.field.is_empty() {
+                    note.extend([&problem.field, ": "]);
+                }
+                note.extend(problem.reason.chars().take(MAX_MESSAGE_CHARS));
+            }
+        }
+        let keys = notes.keys().chain(self.notes.keys());
+        let changed = keys.filter(|key| notes.get(key) != self.notes.get(key));
+        self.dirty.extend(changed.cloned().map(Arc::new));
+        self.notes = notes;
+    }
+
+    /// Returns the statuses for new inputs. `resource` reads from a store that is no older than
+    /// `resolved`.
+    pub(super) fn update(
+        &mut self,
+        resolved: &ResolvedStatuses,
+        proxies: BTreeMap<NamespacedName, GatewayProxies>,
+        resource: impl Fn(&ResourceKey) -> Option<Arc<Resource>>,
+    ) -> StatusMap {
+        let before = std::mem::replace(&mut self.resolved, resolved.statuses.clone());
+        for (key, status) in changed_entries(&before, &resolved.statuses) {
+            match status.map(|status| (status, resource(key))) {
+                Some((status, Some(stored))) => self.track(&stored, status, resolved.revision),
+                // Deleted since. Forgetting its status makes a recreated object count as changed.
+                Some((_, None)) => {
+                    self.resolved.remove(key);
+                    self.forget(key);
+                }
+                None => self.forget(key),
+            }
+        }
+        self.set_proxies(proxies);
+        for key in std::mem::take(&mut self.dirty) {
+            self.recompute(&key);
+        }
+        self.statuses.clone()
+    }
+
+    fn track(&mut self, resource: &Resource, status: &ObjectStatus, revision: Revision) {
+        let key = Arc::new(resource.key.clone());
+        let id = ApiObjectId::of(&SourceMeta::of(resource));
+        let parents = parents(&id, resource, status);
+        let generation = status.observed_generation;
+        let previous = self.unlink(&key);
+        let same = (previous.as_ref())
+            .filter(|it| (&it.id, it.generation, &it.parents) == (&id, generation, &parents));
+        let since = same.map_or(revision, |same| same.since);
+        if let Some(previous) = previous.filter(|previous| previous.id != id) {
+            self.statuses.remove(&previous.id);
+        }
+        for parent in &parents {
+            let dependents = self.dependents.entry(parent.clone()).or_default();
+            dependents.insert(Arc::clone(&key));
+        }
+        self.set_invalid_listeners(&id, invalid_listeners(status));
+        let object = TrackedObject {
+            id,
+            generation,
+            parents,
+            since,
+        };
+        self.objects.insert(Arc::clone(&key), object);
+        self.dirty.insert(key);
+    }
+
+    fn forget(&mut self, key: &ResourceKey) {
+        if let Some(object) = self.unlink(key) {
+            self.statuses.remove(&object.id);
+            self.set_invalid_listeners(&object.id, None);
+        }
+    }
+
+    fn unlink(&mut self, key: &ResourceKey) -> Option<TrackedObject> {
+        let object = self.objects.remove(key)?;
+        for parent in &object.parents {
+            remove_key(&mut self.dependents, parent, key);
+            remove_key(&mut self.waiting, parent, key);
+        }
+        Some(object)
+    }
+
+    fn set_invalid_listeners(&mut self, id: &ApiObjectId, invalid: Option<InvalidListeners>) {
+        let Some(parent) = to_parent(&id.kind, id.name.clone()) else {
+            return;
+        };
+        if self.invalid_listeners.get(id) != invalid.as_ref() {
+            let dependents = self.dependents.get(&parent).into_iter().flatten();
+            self.dirty.extend(dependents.cloned());
+            match invalid {
+                Some(invalid) => self.invalid_listeners.insert(id.clone(), invalid),
+                None => self.invalid_listeners.remove(id),
+            };
+        }
+    }
+
+    fn set_proxies(&mut self, proxies: BTreeMap<NamespacedName, GatewayProxies>) {
+        let gone = self.proxies.keys().filter(|it| !proxies.contains_key(it));
+        for gateway in proxies.keys().chain(gone) {
+            let (before, after) = (self.proxies.get(gateway), proxies.get(gateway));
+            let affected = match before.zip(after) {
+                Some((before, after)) if before == after => continue,
+                Some((before, after)) if before.health == after.health => &self.waiting,
+                _ => &self.dependents,
+            };
+            let affected = affected.get(&(GATEWAY, gateway.clone()));
+            self.dirty.extend(affected.into_iter().flatten().cloned());
+        }
+        self.proxies = proxies;
+    }
+
+    fn recompute(&mut self, key: &Arc<ResourceKey>) {
+        let (Some(object), Some(resolved)) = (self.objects.get(key), self.resolved.get(&**key))
+        else {
+            return;
+        };
+        let none = GatewayProxies::default();
+        let proxies_of = |gateway: &NamespacedName| self.proxies.get(gateway).unwrap_or(&none);
+        let (id, since) = (&object.id, object.since);
+        let mut status = ObjectStatus::clone(resolved);
+        if id.is_route() {
+            for parent in &mut status.parents {
+                let Some(gateway) = accepting_gateway(parent) else {
+                    continue;
+                };
+                let mut served = (self.invalid_parent(id, parent))
+                    .unwrap_or_else(|| proxies_of(&gateway).served(&gateway, since));
+                if let Some(note) = self.notes.get(&**key).filter(|_| served.holds()) {
+                    served.message.clone_from(note);
+                }
+                parent.conditions.push(served);
+            }
+        } else if let Some((_, gateway)) = object.parents.first() {
+            let proxies = proxies_of(gateway);
+            let programmed = proxies.programmed(gateway, since);
+            for listener in &mut status.listeners {
+                add_if_missing(&mut listener.conditions, programmed.clone());
+            }
+            if &*id.kind == GATEWAY {
+                status.addresses = proxies.addresses();
+                let programmed = proxies.gateway_programmed(gateway, since);
+                add_if_missing(&mut status.conditions, programmed);
+            } else {
+                add_if_missing(&mut status.conditions, programmed);
+            }
+        }
+        for parent in object.parents.iter().filter(|(kind, _)| *kind == GATEWAY) {
+            if &*id.kind != GATEWAY && proxies_of(&parent.1).all_have(since) {
+                remove_key(&mut self.waiting, parent, key);
+            } else {
+                let waiting = self.waiting.entry(parent.clone()).or_default();
+                waiting.insert(Arc::clone(key));
+            }
+        }
+        if self.statuses.get(id).is_none_or(|old| **old != status) {
+            self.statuses.insert(id.clone(), Arc::new(status));
+        }
+    }
+
+    /// Returns `torii.io/Served` for a route that is attached only to invalid listeners.
+    fn invalid_parent(&self, route: &ApiObjectId, parent: &ParentStatus) -> Option<ApiCondition> {
+        let (kind, name) = parent.parent_ref.target(&route.name.namespace)?;
+        let invalid = [false, true].into_iter().find_map(|global| {
+            let (kind, name) = (kind.into(), name.clone());
+            let parent = ApiObjectId { kind, name, global };
+            self.invalid_listeners.get(&parent)
+        })?;
+        let section = parent.parent_ref.section_name.as_ref();
+        if !invalid.is_all && !section.is_some_and(|section| invalid.names.contains(section)) {
+            return None;
+        }
+        let message = format!("its listener is invalid; see the status of {kind} {name}");
+        Some(ApiCondition::new(SERVED, false, reason::INVALID, message))
+    }
+}
+
+fn to_parent(kind: &str, name: NamespacedName) -> Option<Parent> {
+    let mut kinds = [GATEWAY, LISTENER_SET].into_iter();
+    Some((kinds.find(|known| *known == kind)?, name))
+}
+
+fn is_accepted(conditions: &[ApiCondition]) -> bool {
+    find(conditions, ACCEPTED).is_some_and(ApiCondition::holds)
+}
+
+fn accepting_gateway(parent: &ParentStatus) -> Option<NamespacedName> {
+    NamespacedName::parse(&parent.gateway).filter(|_| is_accepted(&parent.conditions))
+}
+
+/// Returns [`TrackedObject::parents`]. An object that is not accepted has none.
+fn parents(id: &ApiObjectId, resource: &Resource, status: &ObjectStatus) -> Vec<Parent> {
+    let namespace = &id.name.namespace;
+    let gateway = match &*id.kind {
+        _ if id.is_route() => {
+            let accepted = status.parents.iter().filter_map(|parent| {
+                let (kind, name) = parent.parent_ref.target(namespace)?;
+                Some([
+                    (GATEWAY, accepting_gateway(parent)?),
+                    to_parent(kind, name)?,
+                ])
+            });
+            return Vec::from_iter(BTreeSet::from_iter(accepted.flatten()));
+        }
+        _ if !is_accepted(&status.conditions) => None,
+        GATEWAY => Some(id.name.clone()),
+        LISTENER_SET => serde_json::from_slice::<ListenerSet>(&resource.spec)
+            .ok()
+            .and_then(|set| Some(set.parent_ref.target(namespace)?.1)),
+        _ => None,
+    };
+    Vec::from_iter(gateway.map(|gateway| (GATEWAY, gateway)))
+}
+
+/// The resolver sets `Programmed` only on listeners that cannot be served.
+fn invalid_listeners(status: &ObjectStatus) -> Option<InvalidListeners> {
+    let listeners = status.listeners.iter();
+    let invalid = listeners.filter(|it| find(&it.conditions, PROGRAMMED).is_some());
+    let names: Vec<String> = invalid.map(|listener| listener.name.clone()).collect();
+    let is_all = names.len() == status.listeners.len();
+    (!names.is_empty()).then_some(InvalidListeners { names, is_all })
+}
+
+fn add_if_missing(conditions: &mut Vec<ApiCondition>, condition: ApiCondition) {
+    if find(conditions, &condition.r#type).is_none() {
+        conditions.push(condition);
+    }
+}
+
+fn remove_key(sets: &mut KeysByParent, parent: &Parent, key: &ResourceKey) {
+    if let Some(keys) = sets.get_mut(parent) {
+        keys.remove(key);
+        if keys.is_empty() {
+            sets.remove(parent);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

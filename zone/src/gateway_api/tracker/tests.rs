@@ -1,0 +1,237 @@
+use torii_ads::Rejection;
+use torii_api_types::gateway_api::GatewayDeployment;
+use torii_render::TypeUrl;
+use torii_resource::Stamp;
+use torii_resource::gateway_api::ParentRef;
+use torii_resource::gateway_api::status::ListenerStatus;
+
+use super::*;
+use crate::testing::id;
+
+#[derive(Default)]
+struct Fixture {
+    tracker: StatusTracker,
+    resolved: ResolvedStatuses,
+    statuses: StatusMap,
+}
+
+fn edge() -> NamespacedName {
+    NamespacedName::new("shop", "edge")
+}
+
+fn gateway(generation: i64, attached_routes: u32) -> ObjectStatus {
+    ObjectStatus {
+        observed_generation: generation,
+        conditions: vec![ApiCondition::ok(ACCEPTED)],
+        listeners: vec![ListenerStatus {
+            name: "http".to_owned(),
+            supported_kinds: Vec::new(),
+            attached_routes,
+            conditions: vec![ApiCondition::ok(ACCEPTED)],
+        }],
+        ..ObjectStatus::default()
+    }
+}
+
+fn route() -> ObjectStatus {
+    ObjectStatus {
+        parents: vec![ParentStatus {
+            parent_ref: ParentRef {
+                name: "edge".to_owned(),
+                ..ParentRef::default()
+            },
+            gateway: edge().to_string(),
+            conditions: vec![ApiCondition::ok(ACCEPTED)],
+        }],
+        ..ObjectStatus::default()
+    }
+}
+
+/// Returns connected proxies that were last in sync at these revisions.
+fn connected(applied: &[Option<u64>]) -> GatewayProxies {
+    let mut proxies = GatewayProxies::default();
+    for applied in applied {
+        proxies.add_connected(&id("gw"), applied.map(Revision), None);
+    }
+    proxies
+}
+
+impl Fixture {
+    /// Returns a Gateway and the route `a` at revision 2, which one proxy serves.
+    fn served() -> Self {
+        let mut fixture = Self::default();
+        fixture.put(GATEWAY, "edge", gateway(1, 1));
+        fixture.put("HTTPRoute", "a", route());
+        assert_eq!(
+            fixture.update(connected(&[Some(2)])),
+            ["edge True", "a True"]
+        );
+        fixture
+    }
+
+    /// Changes an object at the next revision.
+    fn put(&mut self, kind: &str, name: &str, status: ObjectStatus) {
+        let key = ResourceKey::new(kind, "", &format!("{name}.shop"));
+        self.resolved.statuses.insert(key, Arc::new(status));
+        self.resolved.revision = self.resolved.revision.next();
+    }
+
+    /// Returns the name of each changed object, with the status of its last condition.
+    fn update(&mut self, proxies: GatewayProxies) -> Vec<String> {
+        let resource = |key: &ResourceKey| {
+            Some(Arc::new(Resource {
+                key: key.clone(),
+                labels: [].into(),
+                spec: "{}".into(),
+                created: Stamp::default(),
+                modified: Stamp::default(),
+            }))
+        };
+        let proxies = [(edge(), proxies)].into();
+        let statuses = self.tracker.update(&self.resolved, proxies, resource);
+        let before = std::mem::replace(&mut self.statuses, statuses);
+        let changes = changed_entries(&before, &self.statuses).map(|(id, status)| match status {
+            Some(_) => format!("{} {:?}", id.name.name, self.last(&id.name.name).status),
+            None => format!("{} removed", id.name.name),
+        });
+        changes.collect()
+    }
+
+    fn last(&self, name: &str) -> &ApiCondition {
+        let mut all = self.statuses.iter();
+        let (_, status) = all.find(|(id, _)| &*id.name.name == name).unwrap();
+        let parents = status.parents.iter().flat_map(|it| &it.conditions);
+        status.conditions.iter().chain(parents).last().unwrap()
+    }
+}
+
+#[test]
+fn new_route_waits_for_every_proxy_while_the_others_stay_true() {
+    let mut fixture = Fixture::served();
+    fixture.put("HTTPRoute", "b", route());
+    fixture.put(GATEWAY, "edge", gateway(1, 2));
+    assert_eq!(
+        fixture.update(connected(&[Some(2)])),
+        ["edge True", "b Unknown"]
+    );
+    assert_eq!(fixture.update(connected(&[Some(4), Some(2)])), [""; 0]);
+    assert_eq!(fixture.update(connected(&[Some(4), Some(4)])), ["b True"]);
+    assert_eq!(
+        fixture.tracker.waiting[&(GATEWAY, edge())].len(),
+        1,
+        "only the Gateway"
+    );
+    assert_eq!(
+        fixture.update(connected(&[Some(4), None])),
+        [""; 0],
+        "a proxy is starting"
+    );
+
+    fixture
+        .resolved
+        .statuses
+        .remove(&ResourceKey::new("HTTPRoute", "", "b.shop"));
+    assert_eq!(fixture.update(connected(&[Some(4)])), ["b removed"]);
+}
+
+#[test]
+fn new_generation_of_gateway_is_programmed_by_the_first_ack() {
+    let mut fixture = Fixture::served();
+    fixture.put(GATEWAY, "edge", gateway(2, 1));
+    assert_eq!(fixture.update(connected(&[Some(2)])), ["edge Unknown"]);
+    assert_eq!(
+        fixture.update(connected(&[Some(2), Some(3)])),
+        ["edge True"]
+    );
+}
+
+#[test]
+fn lost_proxy_is_false_but_reconnecting_one_is_unknown() {
+    let mut fixture = Fixture::served();
+    assert_eq!(
+        fixture.update(GatewayProxies::default()),
+        ["edge False", "a False"]
+    );
+    assert!(
+        fixture
+            .last("edge")
+            .message
+            .contains("torii.io/gateway: shop/edge")
+    );
+    let mut proxies = GatewayProxies::default();
+    proxies.add_reconnecting();
+    assert_eq!(fixture.update(proxies), ["edge Unknown", "a Unknown"]);
+    assert_eq!(fixture.update(connected(&[None])), [""; 0]);
+    assert_eq!(
+        fixture.update(connected(&[Some(2)])),
+        ["edge True", "a True"]
+    );
+}
+
+#[test]
+fn rejection_affects_only_what_envoy_does_not_have() {
+    let mut fixture = Fixture::served();
+    fixture.put("HTTPRoute", "b", route());
+    let rejection = Rejection {
+        type_url: TypeUrl::Route,
+        resource: "table".to_owned(),
+        message: "bad".to_owned(),
+        revision: Revision::ZERO,
+    };
+    let mut proxies = GatewayProxies::default();
+    proxies.add_connected(&id("gw"), Some(Revision(2)), Some(&rejection));
+    assert_eq!(fixture.update(proxies), ["b False"]);
+    assert_eq!(
+        fixture.last("b").message,
+        "Envoy of default/gw rejected table: bad"
+    );
+}
+
+#[test]
+fn route_of_invalid_listener_is_not_served() {
+    let mut fixture = Fixture::served();
+    let mut status = gateway(1, 1);
+    let invalid = ApiCondition::new(PROGRAMMED, false, reason::INVALID, "");
+    status.listeners[0].conditions.push(invalid);
+    fixture.put(GATEWAY, "edge", status);
+    assert!(
+        fixture
+            .update(connected(&[Some(3)]))
+            .contains(&"a False".to_owned())
+    );
+    fixture.put(GATEWAY, "edge", gateway(1, 1));
+    assert!(
+        fixture
+            .update(connected(&[Some(4)]))
+            .contains(&"a True".to_owned())
+    );
+}
+
+#[test]
+fn diagnostics_of_route_are_the_message_of_served() {
+    let mut fixture = Fixture::served();
+    fixture.tracker.set_problems(&[Problem {
+        kind: "HTTPRoute".to_owned(),
+        name: "a.shop".to_owned(),
+        field: "spec.rules[0]".to_owned(),
+        reason: "is shadowed by shop/older".to_owned(),
+        ..Problem::default()
+    }]);
+    assert_eq!(fixture.update(connected(&[Some(2)])), ["a True"]);
+    assert_eq!(
+        fixture.last("a").message,
+        "spec.rules[0]: is shadowed by shop/older"
+    );
+    fixture.tracker.set_problems(&[]);
+    fixture.update(connected(&[Some(2)]));
+    assert_eq!(fixture.last("a").message, "");
+}
+
+#[test]
+fn deployed_gateway_needs_an_address() {
+    let mut fixture = Fixture::served();
+    let mut proxies = connected(&[Some(2)]);
+    proxies.deploy(&GatewayDeployment::default());
+    assert_eq!(fixture.update(proxies), ["edge False"]);
+    assert_eq!(fixture.last("edge").reason, reason::ADDRESS_NOT_ASSIGNED);
+}

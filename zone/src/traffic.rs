@@ -1,0 +1,59 @@
+//! Traffic counters: receives them from the agents of gateways, keeps their recent history, and
+//! publishes them to REST, Prometheus and the global control plane (decision 025).
+
+pub(crate) mod prometheus;
+mod service;
+mod table;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::time::MissedTickBehavior;
+
+use torii_api::traffic::ZoneTrafficReports;
+use torii_api_types::traffic::STEP;
+use torii_proto::torii::traffic::v1::ReceivedTraffic;
+use torii_runtime::clock;
+
+pub(crate) use service::ProxyTrafficService;
+use table::TrafficTable;
+
+/// The traffic counters of a zone. Clones share the same state.
+#[derive(Clone, Debug)]
+pub(crate) struct TrafficCounters {
+    zone: Arc<str>,
+    table: Arc<Mutex<TrafficTable>>,
+    /// Has the zone's own report, as of the last step.
+    pub(crate) reports: ZoneTrafficReports,
+}
+
+impl TrafficCounters {
+    /// Creates empty counters that count at most `max_series` series apart.
+    pub(crate) fn new(zone: &str, max_series: usize) -> Self {
+        Self {
+            zone: zone.into(),
+            table: Arc::new(Mutex::new(TrafficTable::new(max_series))),
+            reports: ZoneTrafficReports::default(),
+        }
+    }
+
+    /// Publishes a report after each step. Never returns.
+    pub(crate) async fn run(self) {
+        let mut steps = tokio::time::interval(STEP);
+        steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            steps.tick().await;
+            let report = self.lock().finish_step();
+            self.reports.replace(ReceivedTraffic {
+                zone: self.zone.to_string(),
+                received_unix_ms: clock::now().as_millisecond(),
+                ended: false,
+                report: Some(report),
+            });
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, TrafficTable> {
+        // The counts are consistent after every statement, so poisoning can be ignored.
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,89 @@
+//! The gRPC service on which the agents of gateways report their traffic.
+
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Status, Streaming};
+
+use torii_mesh::{Index, ProxyId};
+use torii_proto::torii::traffic::v1::proxy_traffic_server::{ProxyTraffic, ProxyTrafficServer};
+use torii_proto::torii::traffic::v1::{ProxyTrafficReport, TrafficAck};
+
+use super::TrafficCounters;
+use super::table::CountedGateway;
+use crate::proxies::admin_stream::decode_node;
+use crate::proxies::admission::ProxyAdmission;
+use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
+
+/// Maximum size of a report, in bytes. An agent sends at most about 10,000 series.
+const MAX_REPORT_BYTES: usize = 8 << 20;
+
+/// Adds the reports of authenticated proxies to the counters of their gateways.
+#[derive(Clone, Debug)]
+pub(crate) struct ProxyTrafficService {
+    admission: ProxyAdmission,
+    counters: TrafficCounters,
+}
+
+impl ProxyTrafficService {
+    /// Returns the service.
+    pub(crate) fn server(
+        admission: ProxyAdmission,
+        counters: TrafficCounters,
+    ) -> ProxyTrafficServer<Self> {
+        let service = Self {
+            admission,
+            counters,
+        };
+        ProxyTrafficServer::new(service).max_decoding_message_size(MAX_REPORT_BYTES)
+    }
+
+    async fn serve(
+        self,
+        mut stream: AuxStream<ProxyTrafficReport>,
+        acks: AuxSender<TrafficAck>,
+    ) -> Result<(), Status> {
+        let id = stream.id().clone();
+        let mut gateway = self.gateway_of(&id).await;
+        while acks.send(Ok(TrafficAck {})).await.is_ok() {
+            // A proxy deregisters before it drains. Its requests still count for its last gateway.
+            let Some(report) = stream.next_even_if_deleted().await else {
+                break;
+            };
+            gateway = self.gateway_of(&id).await.or(gateway);
+            let gateway = gateway
+                .as_ref()
+                .ok_or_else(|| Status::failed_precondition(format!("{id} serves no gateway")))?;
+            self.counters.lock().record(gateway, report);
+        }
+        Ok(())
+    }
+
+    /// Looks up the gateway instead of trusting the proxy, so that it cannot report for another.
+    async fn gateway_of(&self, id: &ProxyId) -> Option<CountedGateway> {
+        let id = id.clone();
+        let query = move |index: &Index| {
+            let is_kuma = index.view(&id)?.group.gateway.is_some();
+            Some(CountedGateway {
+                kind: if is_kuma { "MeshGateway" } else { "Gateway" },
+                mesh: id.mesh.to_string(),
+                name: index.served_gateway(&id)?.name,
+            })
+        };
+        self.admission.engine.query(query).await?
+    }
+}
+
+#[tonic::async_trait]
+impl ProxyTraffic for ProxyTrafficService {
+    type ReportProxyTrafficStream = ReceiverStream<Result<TrafficAck, Status>>;
+
+    async fn report_proxy_traffic(
+        &self,
+        request: Request<Streaming<ProxyTrafficReport>>,
+    ) -> Result<AuxResponse<TrafficAck>, Status> {
+        let node = |first: ProxyTrafficReport| decode_node(&first.node);
+        let service = self.clone();
+        let handler = |stream, acks| service.serve(stream, acks);
+        self.admission
+            .serve_aux_stream("traffic", request, node, handler)
+    }
+}

@@ -1,0 +1,129 @@
+//! Translates a Gateway of the Kubernetes Gateway API into the IR.
+//!
+//! The resolver has already decided what is attached and valid, and reports that in the status of
+//! each object. These modules only arrange its output for Envoy and apply Torii's policies. Each part
+//! compares the new Gateway with the previous one, so the cost is proportional to the change.
+
+pub(crate) mod backends;
+mod clusters;
+mod http;
+mod listeners;
+mod service;
+mod stream;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_gateway_api::{ResolvedCertificate, ResolvedGateway};
+use torii_ir::{self as ir, Diagnostics, ResourceRef, SecretContent, SecretName};
+use torii_mesh::{GatewayGroupView, ListenerPolicies};
+use torii_resource::gateway_api;
+use torii_resource::json_kind::JsonKind as _;
+
+use crate::gateway::Routing;
+
+use clusters::BackendClusters;
+use http::{HttpChain, HttpTables};
+use listeners::TranslatedPorts;
+
+/// Secrets by name.
+type Secrets = BTreeMap<SecretName, Arc<ir::Secret>>;
+
+/// The view of a gateway group that serves a Gateway.
+#[derive(Clone, Copy)]
+pub(crate) struct ApiInput<'a> {
+    view: &'a GatewayGroupView,
+    gateway: &'a ResolvedGateway,
+    /// The policies that select the proxies, which all listeners share.
+    policies: &'a ListenerPolicies,
+}
+
+impl<'a> ApiInput<'a> {
+    /// Returns `None` if the group serves no Gateway.
+    pub(crate) fn of(view: &'a GatewayGroupView) -> Option<Self> {
+        let api = view.api.as_ref()?;
+        Some(Self {
+            view,
+            gateway: &api.gateway,
+            policies: &api.policies,
+        })
+    }
+
+    /// Returns the Gateway.
+    pub(crate) fn resource(self) -> ResourceRef {
+        ResourceRef {
+            kind: gateway_api::Gateway::DESCRIPTOR.name,
+            mesh: Arc::default(),
+            name: self.gateway.meta.key.name.as_str().into(),
+        }
+    }
+}
+
+/// Incrementally translates one Gateway.
+#[derive(Debug, Default)]
+pub(crate) struct GatewayApiTranslator {
+    ports: TranslatedPorts,
+    http: HttpTables,
+    clusters: BackendClusters,
+}
+
+impl GatewayApiTranslator {
+    /// Translates the Gateway. `previous` is the input of the last call, if there was one.
+    pub(crate) fn update(
+        &mut self,
+        previous: Option<ApiInput<'_>>,
+        input: ApiInput<'_>,
+        report: &mut Diagnostics,
+    ) -> Routing {
+        if previous.is_none_or(|previous| listeners::have_changed(previous, input)) {
+            self.ports = TranslatedPorts::new(input);
+        }
+        self.ports.report(report);
+        self.clusters.update(previous, input);
+        self.clusters.report(report);
+        let listeners = &input.gateway.listeners;
+        let chains = self.ports.http_chains.iter();
+        let chains = chains.map(|(table, indexes)| HttpChain {
+            table: table.clone(),
+            listeners: indexes.iter().map(|index| &listeners[*index]).collect(),
+        });
+        let chains: Vec<_> = chains.collect();
+
+        let mut secrets = self.ports.secrets.clone();
+        secrets.extend(self.clusters.trust_bundles());
+        secrets.extend(input.gateway.client_certificate.as_deref().map(certificate));
+        Routing {
+            source: Some(input.resource().field("spec")),
+            listeners: self.ports.listeners.clone(),
+            route_tables: self.http.update(input.view, &chains, report),
+            clusters: self.clusters.clusters.clone(),
+            endpoints: self.clusters.endpoints.clone(),
+            secrets,
+            sends_to_mesh: !self.clusters.clusters.is_empty(),
+        }
+    }
+}
+
+/// Returns the SDS name of a certificate. It does not depend on the content, so a renewal changes no
+/// listener or cluster.
+fn certificate_name(resolved: &ResolvedCertificate) -> SecretName {
+    SecretName::new(format!("cert:{}", resolved.source.resource.name))
+}
+
+fn certificate(resolved: &ResolvedCertificate) -> (SecretName, Arc<ir::Secret>) {
+    let secret = ir::Secret {
+        source: resolved.source.clone(),
+        content: SecretContent::Certificate(Arc::new(ir::Certificate {
+            chain: resolved.certificate.chain.clone(),
+            key: resolved.certificate.key.clone(),
+        })),
+    };
+    (certificate_name(resolved), Arc::new(secret))
+}
+
+fn trust_bundle(source: &ir::Source, ca: &ir::tls::CaBundle) -> Arc<ir::Secret> {
+    Arc::new(ir::Secret {
+        source: source.clone(),
+        content: SecretContent::TrustBundle(ir::SecretString::new(ca.as_str())),
+    })
+}

@@ -1,0 +1,59 @@
+//! Names the clusters of backends. All routes that speak the same protocol to a backend share its
+//! cluster, and so its connections and outlier detection.
+
+use std::sync::Arc;
+
+use torii_gateway_api::{BackendTarget, BackendUse};
+use torii_ir::Target;
+use torii_mesh::GatewayGroupView;
+use torii_resource::tags::{SERVICE, Tags};
+
+use crate::upstream::backend::{UpstreamKind, destination_info};
+use crate::upstream::name;
+
+/// Returns the target of a backend. That of a Service never changes. That of a mesh service changes
+/// only if the service becomes or stops being an ExternalService that proxies connect to directly.
+pub(crate) fn target(view: &GatewayGroupView, backend: &BackendTarget) -> Target {
+    let (Some(cluster), Some(destination)) = (cluster_name(backend), destination(backend)) else {
+        return Target::Invalid;
+    };
+    let is_in_mesh = matches!(backend, BackendTarget::Mesh(..))
+        && destination_info(&view.upstreams, &destination).kind != UpstreamKind::External;
+    match is_in_mesh {
+        true => Target::Mesh(cluster),
+        false => Target::External(cluster),
+    }
+}
+
+/// Returns the tags by which policies select a backend, or `None` if it is invalid.
+pub(crate) fn destination(backend: &BackendTarget) -> Option<Tags> {
+    let service = match backend {
+        BackendTarget::Service(port) => port.mesh_name(),
+        BackendTarget::Mesh(service, _) => service.to_string(),
+        BackendTarget::Invalid => return None,
+    };
+    Some(Tags::from([(SERVICE.to_owned(), service)]))
+}
+
+/// Returns the name of a backend's cluster: `NAME_NAMESPACE_svc_PORT` for HTTP to a Service, and
+/// otherwise the service name with a hash.
+pub(super) fn cluster_name(backend: &BackendTarget) -> Option<Arc<str>> {
+    let (kind, usage) = match backend {
+        BackendTarget::Service(port) => ("Service", port.usage),
+        BackendTarget::Mesh(_, usage) => ("MeshService", *usage),
+        BackendTarget::Invalid => return None,
+    };
+    let protocol = match usage {
+        BackendUse::Http => "http",
+        BackendUse::Grpc => "grpc",
+        BackendUse::Tcp => "tcp",
+        BackendUse::TlsPassthrough => "tls",
+        BackendUse::Udp => "udp",
+    };
+    let variant = match (kind, usage) {
+        ("Service", BackendUse::Http) => Tags::new(),
+        _ => Tags::from([(kind.to_owned(), protocol.to_owned())]),
+    };
+    let destination = destination(backend)?;
+    Some(name::cluster(name::service(&destination)?, &destination, &variant).into())
+}

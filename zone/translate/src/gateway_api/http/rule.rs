@@ -1,0 +1,157 @@
+//! Translates the filters and backends of one rule.
+
+use std::sync::Arc;
+
+use torii_gateway_api::{
+    ResolvedBackend, ResolvedRedirect, ResolvedRoute, ResolvedRule, RouteKind,
+};
+use torii_ir::{
+    self as ir, Action, BackendEdits, DiagnosticLocation, Diagnostics, HeaderEdits, RedirectPort,
+};
+
+use super::{TableContext, cors, traffic};
+use crate::gateway_api::backends;
+
+/// What a redirect needs to know about the listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ListenerAddress {
+    pub(super) secure: bool,
+    pub(super) port: u32,
+}
+
+/// Translates the rule with this index. `shared` is the most recently translated traffic policy,
+/// which the rule shares if its own is equal.
+pub(super) fn translate(
+    (route, index): (&ResolvedRoute, usize),
+    listener: ListenerAddress,
+    context: TableContext<'_>,
+    shared: &mut Arc<ir::TrafficPolicy>,
+    report: &mut Diagnostics,
+) -> ir::Rule {
+    let rule = &route.rules[index];
+    let grpc = route.kind == RouteKind::Grpc;
+    let source = |field: &str| route.resource.field(format!("spec.rules[{index}].{field}"));
+    if rule.backends.is_empty() {
+        if rule.cors.is_some() {
+            let location = DiagnosticLocation {
+                xds_name: context.table,
+                resource: &route.resource.key(),
+            };
+            let reason = "the CORS filter has no effect on a rule without backends: add the headers with a ResponseHeaderModifier";
+            report.note(location, source("filters").field, reason);
+        }
+        return ir::Rule {
+            request: rule.request.clone(),
+            response: rule.response.clone(),
+            action: match &rule.redirect {
+                Some(spec) => Action::Redirect(redirect(spec, listener)),
+                None => Action::Fail(failure(rule, grpc)),
+            },
+        };
+    }
+    let policy = traffic::translate(rule, grpc, &source, context, report);
+    if **shared != policy {
+        *shared = Arc::new(policy);
+    }
+    let (common, edits) = distribute_edits(rule);
+    let backends = rule.backends.iter().zip(edits);
+    let backends = backends.map(|(backend, edits)| ir::Backend {
+        source: source(&format!("backendRefs[{}]", backend.index)),
+        target: backends::target(context.view, &backend.target),
+        weight: backend.weight,
+        edits,
+    });
+    let mirrors = rule.mirrors.iter().filter_map(|mirror| {
+        Some(ir::Mirror {
+            source: source(&format!("filters[{}].requestMirror", mirror.index)),
+            target: backends::target(context.view, &mirror.target),
+            percentage: ir::Percentage::new(f64::from(mirror.per_million) / 10_000.0)?,
+        })
+    });
+    ir::Rule {
+        request: common.request,
+        response: common.response,
+        action: Action::Forward(ir::Forward {
+            backends: merge(backends),
+            mirrors: mirrors.collect(),
+            host: rule.host.clone().map(ir::HostRewrite::Literal),
+            traffic: shared.clone(),
+            cors: rule.cors.as_ref().map(cors::translate).map(Arc::new),
+            grpc,
+        }),
+    }
+}
+
+fn failure(rule: &ResolvedRule, grpc: bool) -> ir::FailedRule {
+    let reason = match rule.is_invalid {
+        true => "the rule is invalid; see the status of the route",
+        false => "the rule has no backend with a weight above 0",
+    };
+    ir::FailedRule {
+        status: if grpc { 503 } else { 500 },
+        reason: reason.to_owned(),
+    }
+}
+
+/// Resolves the port of a redirect (`HTTPRequestRedirectFilter.port`).
+fn redirect(spec: &ResolvedRedirect, listener: ListenerAddress) -> ir::Redirect {
+    let scheme = spec.scheme.as_deref();
+    let secure = scheme.map_or(listener.secure, |scheme| scheme == "https");
+    let default = if secure { 443 } else { 80 };
+    let implied = scheme.map_or(listener.port, |_| default);
+    ir::Redirect {
+        status: spec.status,
+        scheme: spec.scheme.clone(),
+        host: spec.host.clone(),
+        port: match spec.port.unwrap_or(implied) {
+            port if port == default => RedirectPort::SchemeDefault,
+            port => RedirectPort::Number(port),
+        },
+    }
+}
+
+/// Returns the header edits of the route and of each backend, of which only one level has any. The
+/// order in which Envoy applies the two levels then does not matter.
+fn distribute_edits(rule: &ResolvedRule) -> (BackendEdits, Vec<Option<Arc<BackendEdits>>>) {
+    let combined = |backend: &ResolvedBackend| BackendEdits {
+        request: followed_by(&rule.request, &backend.request),
+        response: followed_by(&rule.response, &backend.response),
+    };
+    let mut edits: Vec<_> = rule.backends.iter().map(combined).collect();
+    if edits.iter().all(|own| *own == edits[0]) {
+        let none = vec![None; edits.len()];
+        return (edits.pop().unwrap_or_default(), none);
+    }
+    let edits = edits.into_iter().map(Arc::new).map(Some);
+    (BackendEdits::default(), edits.collect())
+}
+
+/// Returns edits with the effect of `first` and then `second`.
+fn followed_by(first: &HeaderEdits, second: &HeaderEdits) -> HeaderEdits {
+    let set = second.values.iter();
+    let set = set.filter(|edit| edit.action() == ir::HeaderAction::Set);
+    let replaced = set.map(ir::HeaderEdit::name);
+    let replaced = replaced.chain(second.remove.iter().map(String::as_str));
+    let kept = first.values.iter().filter(|edit| {
+        let mut replaced = replaced.clone();
+        !replaced.any(|name| name.eq_ignore_ascii_case(edit.name()))
+    });
+    HeaderEdits {
+        values: kept.chain(&second.values).cloned().collect(),
+        remove: [&first.remove[..], &second.remove].concat(),
+    }
+}
+
+/// Sorts backends by cluster, and sums the weights of those that do the same.
+fn merge(backends: impl Iterator<Item = ir::Backend>) -> Vec<ir::Backend> {
+    let mut backends: Vec<_> = backends.collect();
+    backends.sort_by(|left, right| left.target.cluster().cmp(right.target.cluster()));
+    backends.dedup_by(|later, first| {
+        let is_same = later.target == first.target && later.edits == first.edits;
+        if is_same {
+            first.weight = first.weight.saturating_add(later.weight);
+        }
+        is_same
+    });
+    backends
+}

@@ -1,0 +1,194 @@
+//! Decides the timeouts, retries, rate limit and faults of a rule. A field of the rule wins over
+//! Torii's policies, and those win over the defaults (`docs/reference/defaults.md`).
+
+use std::time::Duration;
+
+use torii_gateway_api::{ResolvedRetry, ResolvedRule};
+use torii_ir::{self as ir, Diagnostics, Source, Sourced};
+use torii_mesh::Protocol;
+use torii_resource::targetref::Destination;
+
+use super::TableContext;
+use crate::gateway_api::backends;
+use crate::kuma::policies::{self, PolicyTarget};
+use crate::policy::timeout::Timeouts;
+use crate::upstream::name;
+
+/// The connection errors that a rule's `retry` covers. `reset` includes the timeout of an attempt.
+const CONNECTION_ERRORS: [&str; 3] = ["connect-failure", "refused-stream", "reset"];
+/// Envoy's delay before a retry is at most this many times the base interval.
+const MAX_BACKOFF_FACTOR: u32 = 10;
+
+/// Returns the policies of a rule that has backends. `source` returns the source of a field of it.
+pub(super) fn translate(
+    rule: &ResolvedRule,
+    grpc: bool,
+    source: &impl Fn(&str) -> Source,
+    context: TableContext<'_>,
+    report: &mut Diagnostics,
+) -> ir::TrafficPolicy {
+    let mut traffic = from_policies(rule, grpc, context, report);
+    if let Some(spec) = &rule.retry {
+        let zone_failover = context.view.upstreams.prefers_local_zone();
+        traffic.retry = retry(spec, source("retry"), zone_failover);
+    }
+    if let (Some(retry), Some(timeout)) = (&mut traffic.retry, rule.backend_timeout) {
+        // Without `retry`, the timeout of the request is that of its only attempt.
+        let per_try = duration(timeout).nonzero();
+        retry.per_try_timeout = per_try.filter(|_| rule.retry.is_some());
+    }
+    if let Some((field, timeout)) = total_timeout(rule) {
+        let timeout = Sourced {
+            value: duration(timeout),
+            source: Some(source(field)),
+        };
+        // A backend that is silent for a while must not end the request sooner.
+        let idle = traffic.stream_idle_timeout.as_ref();
+        let idle = idle.and_then(|idle| idle.value.nonzero());
+        if idle.is_some_and(|idle| idle < timeout.value) {
+            traffic.stream_idle_timeout = Some(timeout.clone());
+        }
+        traffic.request_timeout = Some(timeout);
+    }
+    traffic
+}
+
+/// Returns the retries of the rules that have no `retry`, unless a policy names their backend.
+pub(super) fn common_retry(context: TableContext<'_>) -> Option<ir::Retry> {
+    let zone_failover = context.view.upstreams.prefers_local_zone();
+    policies::common_retry(context.policies, zone_failover).map(without_implied_conditions)
+}
+
+fn from_policies(
+    rule: &ResolvedRule,
+    grpc: bool,
+    context: TableContext<'_>,
+    report: &mut Diagnostics,
+) -> ir::TrafficPolicy {
+    let protocol = if grpc { Protocol::Grpc } else { Protocol::Http };
+    let destinations = rule.backends.iter();
+    let destinations = destinations.filter_map(|backend| backends::destination(&backend.target));
+    let destinations: Vec<_> = destinations.collect();
+    let targets = destinations.iter().map(|destination| PolicyTarget {
+        destination,
+        protocol,
+        service: Destination::Tagged {
+            service: name::service(destination).unwrap_or_default(),
+            zone: &context.view.upstreams.zone,
+        },
+    });
+    let mut traffic = policies::route(
+        context.policies,
+        &[],
+        &targets.collect::<Vec<_>>(),
+        context.view.upstreams.prefers_local_zone(),
+        context.table,
+        report,
+    );
+    traffic.retry = traffic.retry.map(without_implied_conditions);
+    // A MeshTimeout implies Kuma's 5 s for gateways, which would close quiet streams.
+    if let Some(idle) = traffic
+        .stream_idle_timeout
+        .as_mut()
+        .filter(|idle| idle.source.is_none())
+    {
+        *idle = Timeouts::for_gateway(&[], protocol).stream_idle;
+    }
+    // A gRPC stream is one request. Neither the default nor the `http` section of a Timeout, which
+    // the default policy of every mesh has, may end it.
+    if let Some(timeout) = traffic.request_timeout.as_mut().filter(|_| grpc) {
+        let source = timeout.source.as_ref();
+        if source.is_none_or(|source| source.field.starts_with("conf.http.")) {
+            *timeout = Sourced {
+                value: ir::Duration::ZERO,
+                source: None,
+            };
+        }
+    }
+    traffic
+}
+
+/// A request that reached a backend is sent again only if a policy lists the condition.
+fn without_implied_conditions(retry: ir::Retry) -> ir::Retry {
+    ir::Retry {
+        safe_methods: false,
+        ..retry
+    }
+}
+
+fn retry(spec: &ResolvedRetry, source: Source, zone_failover: bool) -> Option<ir::Retry> {
+    let codes = (!spec.codes.is_empty()).then_some("retriable-status-codes");
+    let conditions = CONNECTION_ERRORS.into_iter().chain(codes);
+    let base = spec.backoff.and_then(|time| duration(time).nonzero());
+    (spec.attempts > 0).then(|| ir::Retry {
+        sources: vec![source],
+        retries: Some(spec.attempts),
+        retry_on: conditions.map(str::to_owned).collect(),
+        safe_methods: false,
+        zone_failover,
+        status_codes: spec.codes.clone(),
+        methods: Vec::new(),
+        per_try_timeout: None,
+        back_off: base.map(|base| ir::BackOff { base, max: None }),
+        options: ir::RetryOptions::default(),
+    })
+}
+
+/// Returns the timeout of the whole request and the field that decides it, if the rule has one.
+///
+/// Envoy's timeout of an attempt ends at the response headers, but `backendRequest` includes the
+/// body. It therefore also limits the request, to the time that all attempts may take.
+fn total_timeout(rule: &ResolvedRule) -> Option<(&'static str, Duration)> {
+    let attempts = rule.backend_timeout.map(|timeout| match &rule.retry {
+        Some(retry) if !timeout.is_zero() => {
+            let backoff = retry.backoff.unwrap_or(Duration::from_millis(25));
+            let each = timeout.saturating_add(backoff.saturating_mul(MAX_BACKOFF_FACTOR));
+            timeout.saturating_add(each.saturating_mul(retry.attempts))
+        }
+        _ => timeout,
+    });
+    let request = rule.request_timeout.map(|time| ("timeouts.request", time));
+    let attempts = attempts.map(|time| ("timeouts.backendRequest", time));
+    let limits = request.into_iter().chain(attempts);
+    limits.min_by_key(|(_, time)| (time.is_zero(), *time))
+}
+
+/// Converts a duration in whole milliseconds. One that is too long for Envoy becomes no limit.
+fn duration(time: Duration) -> ir::Duration {
+    let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+    ir::Duration::new(seconds, time.subsec_nanos().cast_signed()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn total_timeout_is_shortest_limit_that_is_not_disabled() {
+        let millis = |time: Option<u64>| time.map(Duration::from_millis);
+        for (request, backend, retries, expected) in [
+            (None, None, None, None),
+            (Some(500), None, None, Some(500)),
+            (Some(0), None, None, Some(0)),
+            (None, Some(0), Some(2), Some(0)),
+            (Some(0), Some(500), None, Some(500)),
+            (Some(900), Some(0), None, Some(900)),
+            (Some(900), Some(500), None, Some(500)),
+            (Some(900), Some(500), Some(2), Some(900)),
+            (None, Some(500), Some(2), Some(2_000)),
+        ] {
+            let rule = ResolvedRule {
+                request_timeout: millis(request),
+                backend_timeout: millis(backend),
+                retry: retries.map(|attempts| ResolvedRetry {
+                    codes: Vec::new(),
+                    attempts,
+                    backoff: None,
+                }),
+                ..ResolvedRule::default()
+            };
+            let total = total_timeout(&rule).map(|(_, time)| time);
+            assert_eq!(total, millis(expected), "{rule:?}");
+        }
+    }
+}

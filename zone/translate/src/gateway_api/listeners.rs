@@ -1,0 +1,225 @@
+//! Translates the listeners of a Gateway into one IR listener for each TCP port and each UDP port.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_gateway_api::{ListenerProtocol, ResolvedListener};
+use torii_ir::name::ANY_HOST;
+use torii_ir::{self as ir, Diagnostic, Diagnostics, DownstreamTls, SecretName, Traffic};
+use torii_resource::hostname::specificity;
+
+use super::{ApiInput, Secrets, certificate, stream, trust_bundle};
+use crate::security::{fault, rate_limit};
+use crate::traffic;
+
+/// The listeners of a Gateway and their secrets.
+#[derive(Debug, Default)]
+pub(super) struct TranslatedPorts {
+    pub(super) listeners: Arc<[ir::Listener]>,
+    pub(super) secrets: Secrets,
+    /// The route table of each HTTP chain, with its indexes in the Gateway's listeners.
+    pub(super) http_chains: Vec<(Arc<str>, Vec<usize>)>,
+    errors: Vec<Diagnostic>,
+    notes: Vec<Diagnostic>,
+}
+
+/// Returns whether anything that [`TranslatedPorts`] depends on has changed. HTTP routes and
+/// endpoints are not among those things.
+pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
+    let is_same = |(before, after): (&ResolvedListener, &ResolvedListener)| {
+        let ResolvedListener {
+            source,
+            name: _,
+            port,
+            protocol,
+            hostname,
+            certificates,
+            client_validation,
+            routes,
+        } = before;
+        (source, port, protocol) == (&after.source, &after.port, &after.protocol)
+            && (hostname, certificates) == (&after.hostname, &after.certificates)
+            && *client_validation == after.client_validation
+            && (is_http(after) || routes.diff(&after.routes).next().is_none())
+    };
+    let (old, new) = (&before.gateway.listeners, &after.gateway.listeners);
+    let (old_upstreams, upstreams) = (&before.view.upstreams, &after.view.upstreams);
+    old.len() != new.len()
+        || !old.iter().zip(new).all(is_same)
+        || before.policies != after.policies
+        || old_upstreams.mesh != upstreams.mesh
+        || old_upstreams.externals != upstreams.externals
+}
+
+/// Returns the name of the Envoy listener. It does not include the protocol above TCP, so that Envoy
+/// keeps the socket when that changes.
+pub(super) fn port_name(input: ApiInput<'_>, listener: &ResolvedListener) -> String {
+    let transport = if is_udp(listener) { "UDP" } else { "TCP" };
+    let gateway = &input.gateway.meta.key.name;
+    format!("{gateway}:{transport}:{}", listener.port)
+}
+
+pub(super) fn is_udp(listener: &ResolvedListener) -> bool {
+    listener.protocol == ListenerProtocol::Udp
+}
+
+fn is_http(listener: &ResolvedListener) -> bool {
+    matches!(
+        listener.protocol,
+        ListenerProtocol::Http | ListenerProtocol::Https
+    )
+}
+
+impl TranslatedPorts {
+    pub(super) fn new(input: ApiInput<'_>) -> Self {
+        let mut by_port: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (index, listener) in input.gateway.listeners.iter().enumerate() {
+            let port = by_port.entry((listener.port, is_udp(listener)));
+            port.or_default().push((index, listener));
+        }
+        let (mut ports, mut report) = (Self::default(), Diagnostics::default());
+        let listeners = by_port.values();
+        let listeners = listeners.filter_map(|port| ports.add_port(input, port, &mut report));
+        ports.listeners = listeners.collect();
+        (ports.errors, ports.notes) = report.finish();
+        ports
+    }
+
+    pub(super) fn report(&self, report: &mut Diagnostics) {
+        report.extend_errors(&self.errors);
+        report.extend_notes(&self.notes);
+    }
+
+    fn add_port(
+        &mut self,
+        input: ApiInput<'_>,
+        listeners: &[(usize, &ResolvedListener)],
+        report: &mut Diagnostics,
+    ) -> Option<ir::Listener> {
+        let (_, first) = listeners.first()?;
+        let name = port_name(input, first);
+        let mut chains = match first.protocol {
+            ListenerProtocol::Http => {
+                let indexes = listeners.iter().map(|(index, _)| *index).collect();
+                let traffic = self.add_http_chain(&name, ANY_HOST, indexes);
+                vec![chain(first, ANY_HOST, traffic)]
+            }
+            ListenerProtocol::Tcp => vec![chain(first, ANY_HOST, stream::tcp(input, first))],
+            ListenerProtocol::Udp => vec![chain(first, ANY_HOST, stream::udp(input, first))],
+            ListenerProtocol::Https
+            | ListenerProtocol::TlsPassthrough
+            | ListenerProtocol::TlsTerminate => self.tls_chains(input, &name, listeners),
+        };
+        apply_policies(input, &name, &mut chains, report);
+        Some(ir::Listener {
+            source: first.source.clone(),
+            name,
+            port: first.port,
+            connection_limit: None,
+            chains,
+        })
+    }
+
+    fn add_http_chain(&mut self, port: &str, hostname: &str, listeners: Vec<usize>) -> Traffic {
+        let route_table: Arc<str> = format!("{port}:{hostname}").into();
+        self.http_chains.push((route_table.clone(), listeners));
+        Traffic::Http { route_table }
+    }
+
+    /// Returns the chains of a port that selects by SNI. Every listener has a chain for its own
+    /// hostname, so its connections never reach a less specific listener. A TLS listener also has one
+    /// for each hostname of its routes, so that a new route drains no other.
+    fn tls_chains(
+        &mut self,
+        input: ApiInput<'_>,
+        port: &str,
+        listeners: &[(usize, &ResolvedListener)],
+    ) -> Vec<ir::Chain> {
+        let hostnames = listeners.iter().map(|(_, listener)| &*listener.hostname);
+        let hostnames = hostnames.collect();
+        let mut chains = Vec::new();
+        for (index, listener) in listeners {
+            let hostname = &*listener.hostname;
+            let tls = self.add_certificates(listener);
+            let client_validation = self.add_client_ca(listener);
+            let traffic = match listener.protocol {
+                ListenerProtocol::Https => {
+                    vec![(hostname, self.add_http_chain(port, hostname, vec![*index]))]
+                }
+                _ => stream::tls(input, listener, &hostnames),
+            };
+            for (server_name, traffic) in traffic {
+                chains.push(ir::Chain {
+                    client_validation: client_validation.clone(),
+                    tls: match traffic {
+                        // A connection that is closed needs no handshake.
+                        Traffic::Closed(_) => DownstreamTls::Passthrough,
+                        _ => tls.clone(),
+                    },
+                    ..chain(listener, server_name, traffic)
+                });
+            }
+        }
+        chains.sort_by(|a, b| specificity(&a.server_name).cmp(&specificity(&b.server_name)));
+        chains
+    }
+
+    fn add_certificates(&mut self, listener: &ResolvedListener) -> DownstreamTls {
+        if listener.protocol == ListenerProtocol::TlsPassthrough {
+            return DownstreamTls::Passthrough;
+        }
+        let mut names = Vec::new();
+        for (name, secret) in listener.certificates.iter().map(|own| certificate(own)) {
+            names.push(name.clone());
+            self.secrets.insert(name, secret);
+        }
+        DownstreamTls::Terminate(names)
+    }
+
+    fn add_client_ca(&mut self, listener: &ResolvedListener) -> Option<ir::ClientVerification> {
+        let validation = listener.client_validation.as_ref()?;
+        // A Gateway has one setting for each port.
+        let name = SecretName::new(format!("client_ca:{}", listener.port));
+        let secret = self.secrets.entry(name.clone());
+        secret.or_insert_with(|| trust_bundle(&validation.source, &validation.ca));
+        Some(ir::ClientVerification {
+            ca: name,
+            insecure_fallback: validation.allows_insecure,
+        })
+    }
+}
+
+/// Returns a chain without TLS or policies.
+fn chain(listener: &ResolvedListener, server_name: &str, traffic: Traffic) -> ir::Chain {
+    ir::Chain {
+        source: listener.source.clone(),
+        server_name: server_name.to_owned(),
+        tls: DownstreamTls::None,
+        client_validation: None,
+        connection_rate: None,
+        extra_fault_filters: 0,
+        traffic,
+        timeouts: None,
+    }
+}
+
+fn apply_policies(
+    input: ApiInput<'_>,
+    port: &str,
+    chains: &mut [ir::Chain],
+    report: &mut Diagnostics,
+) {
+    let matched = &input.policies.matched;
+    for chain in chains {
+        match &chain.traffic {
+            Traffic::Udp(_) | Traffic::Closed(_) => continue,
+            Traffic::Tcp(_) => {}
+            Traffic::Http { route_table } => {
+                let faults = fault::listener(matched, route_table, report).unwrap_or_default();
+                chain.extra_fault_filters = faults.len().saturating_sub(1);
+                chain.timeouts = traffic::client_timeouts(matched);
+            }
+        }
+        chain.connection_rate = rate_limit::listener(matched, port, report);
+    }
+}

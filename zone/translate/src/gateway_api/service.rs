@@ -1,0 +1,174 @@
+//! Translates the clusters and endpoints of Kubernetes Services.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_gateway_api::{BackendTarget, ResolvedBackendTls, ResolvedListener, ResolvedService};
+use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
+use torii_mesh::Protocol;
+use torii_resource::CompactMap;
+
+use super::{ApiInput, certificate_name, stream};
+use crate::policy::circuit_breaker;
+use crate::policy::timeout::Timeouts;
+use crate::upstream::cluster::{self, ClusterSpec};
+use crate::upstream::resolve::EndpointValidator;
+
+/// Where the datagrams for an unusable backend go: the discard port (RFC 863). Gateway API requires
+/// that they are dropped, but Envoy would give their share to the other backends.
+const DISCARD_ADDRESS: (&str, u32) = ("127.0.0.1", 9);
+/// The sum of the endpoint weights of a UDP listener, apart from rounding.
+const TOTAL_UDP_WEIGHT: u64 = 1 << 24;
+
+/// Translates the cluster of a Service port. It does not depend on the endpoints: in a mesh with mTLS
+/// it is prepared for sidecars, so the first pod that gets one needs only an EDS update.
+pub(super) fn cluster(
+    input: ApiInput<'_>,
+    spec: ClusterSpec<'_>,
+    service: &ResolvedService,
+    report: &mut Diagnostics,
+) -> Option<ir::Cluster> {
+    let upstreams = &input.view.upstreams;
+    let upstream = match &service.tls {
+        // A sidecar would pass plaintext to an application that expects TLS.
+        Some(tls) => Upstream::Service {
+            tls: Some(Arc::new(translate_tls(input, tls))),
+            sidecar_tls: None,
+        },
+        None => Upstream::Service {
+            tls: None,
+            sidecar_tls: match cluster::mesh_upstream(upstreams, spec, report)? {
+                Upstream::Mesh { tls, .. } => tls,
+                Upstream::External { .. } | Upstream::Service { .. } => None,
+            },
+        },
+    };
+    Some(cluster::with_policies(upstreams, spec, upstream))
+}
+
+/// Returns the SDS name of a policy's CA bundle.
+pub(super) fn ca_name(tls: &ResolvedBackendTls) -> SecretName {
+    SecretName::new(format!("backend_ca:{}", tls.source.resource.name))
+}
+
+fn translate_tls(input: ApiInput<'_>, tls: &ResolvedBackendTls) -> ir::ServiceTls {
+    let client_certificate = input.gateway.client_certificate.as_deref();
+    ir::ServiceTls {
+        source: tls.source.clone(),
+        sni: tls.hostname.clone(),
+        ca: tls.ca.as_ref().map(|_| ca_name(tls)),
+        dns_names: tls.dns_names.clone(),
+        uris: tls.uris.clone(),
+        client_certificate: client_certificate.map(certificate_name),
+    }
+}
+
+/// Translates the endpoints of a Service port. One that points back to the proxy is reported and
+/// skipped.
+pub(super) fn endpoints(
+    input: ApiInput<'_>,
+    cluster: &str,
+    service: &ResolvedService,
+    report: &mut Diagnostics,
+) -> ir::Endpoints {
+    let upstreams = &input.view.upstreams;
+    let validator = EndpointValidator {
+        local_addresses: &upstreams.local_addresses,
+        cluster,
+    };
+    let endpoints = service.endpoints.iter().filter_map(|own| {
+        let has_sidecar = own.mesh.as_deref() == Some(&*upstreams.mesh.name);
+        let tag = has_sidecar.then_some((ir::Endpoint::SIDECAR_TAG, "true"));
+        let endpoint = ir::Endpoint {
+            host: own.address.to_string(),
+            port: own.port,
+            weight: 1,
+            tags: tag.into_iter().collect(),
+            source: service.source.clone(),
+        };
+        validator.check(endpoint, &service.source.field, report)
+    });
+    let reason = "the Service has no ready endpoint for this port";
+    sorted(endpoints.collect(), reason)
+}
+
+fn sorted(mut endpoints: Vec<ir::Endpoint>, reason: &'static str) -> ir::Endpoints {
+    endpoints.sort_unstable();
+    ir::Endpoints {
+        no_endpoints: endpoints.is_empty().then_some(NoEndpointsReason { reason }),
+        endpoints,
+        ..ir::Endpoints::default()
+    }
+}
+
+/// Returns the cluster of a UDP listener. No policy applies to UDP.
+pub(super) fn udp_cluster(name: &str) -> ir::Cluster {
+    ir::Cluster {
+        service: name.to_owned(),
+        tags: CompactMap::default(),
+        protocol: ir::Protocol::Udp,
+        upstream: Upstream::Service {
+            tls: None,
+            sidecar_tls: None,
+        },
+        timeouts: Timeouts::for_gateway(&[], Protocol::Tcp).upstream,
+        circuit_breaker: circuit_breaker::translate(&[]),
+        health_check: None,
+        balancer: None,
+        weighs_localities: false,
+        balancer_sources: Vec::new(),
+    }
+}
+
+/// Returns the endpoints of all backends of a UDP listener. The weight of each backend is divided
+/// among its endpoints.
+pub(super) fn udp_endpoints(
+    input: ApiInput<'_>,
+    cluster: &str,
+    listener: &ResolvedListener,
+    report: &mut Diagnostics,
+) -> ir::Endpoints {
+    let Some(route) = stream::oldest_route(listener) else {
+        return sorted(Vec::new(), "no UDPRoute is attached to the listener");
+    };
+    let backends = stream::backends_of(route);
+    let total: u64 = backends.iter().map(|own| u64::from(own.weight)).sum();
+    let mut merged: BTreeMap<(String, u32), ir::Endpoint> = BTreeMap::new();
+    let mut has_endpoints = false;
+    for backend in backends {
+        let source = route
+            .resource
+            .field(format!("spec.rules[0].backendRefs[{}]", backend.index));
+        let mut usable = match &backend.target {
+            BackendTarget::Service(port) => (input.gateway.services.get(port))
+                .map(|service| endpoints(input, cluster, service, report).endpoints)
+                .unwrap_or_default(),
+            // The resolver does not resolve a UDPRoute to a mesh service.
+            BackendTarget::Mesh(..) | BackendTarget::Invalid => Vec::new(),
+        };
+        has_endpoints |= !usable.is_empty();
+        if usable.is_empty() {
+            usable.push(ir::Endpoint {
+                host: DISCARD_ADDRESS.0.to_owned(),
+                port: DISCARD_ADDRESS.1,
+                weight: 1,
+                tags: CompactMap::default(),
+                source,
+            });
+        }
+        let share = TOTAL_UDP_WEIGHT * u64::from(backend.weight) / total;
+        let weight = u32::try_from(share / usable.len() as u64).map_or(1, |weight| weight.max(1));
+        for endpoint in usable {
+            let address = (endpoint.host.clone(), endpoint.port);
+            let empty = ir::Endpoint {
+                weight: 0,
+                tags: CompactMap::default(),
+                ..endpoint
+            };
+            merged.entry(address).or_insert(empty).weight += weight;
+        }
+    }
+    let endpoints = merged.into_values().filter(|_| has_endpoints);
+    let reason = "no backend of the UDPRoute has a ready endpoint";
+    sorted(endpoints.collect(), reason)
+}

@@ -1,0 +1,132 @@
+//! Selects and translates the TLSRoutes, TCPRoutes and UDPRoutes of a listener.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_gateway_api::{ResolvedBackend, ResolvedListener, ResolvedRoute};
+use torii_ir::name::ANY_HOST;
+use torii_ir::{self as ir, Target, Traffic};
+use torii_resource::hostname::specificity;
+
+use super::{ApiInput, backends, listeners};
+use crate::kuma::{backend, policies};
+
+/// Returns the route that gets the traffic of a TCP or UDP listener.
+pub(super) fn oldest_route(listener: &ResolvedListener) -> Option<&ResolvedRoute> {
+    let routes = listener.routes.values().map(Arc::as_ref);
+    routes.min_by_key(|route| route.precedence())
+}
+
+/// Returns the backends of the only rule of a route.
+pub(super) fn backends_of(route: &ResolvedRoute) -> &[ResolvedBackend] {
+    route.rules.first().map_or(&[], |rule| &rule.backends)
+}
+
+/// Translates the traffic of a TCP listener.
+pub(super) fn tcp(input: ApiInput<'_>, listener: &ResolvedListener) -> Traffic {
+    match oldest_route(listener) {
+        Some(route) => forward(input, route),
+        None => Traffic::Closed("no TCPRoute is attached to the listener"),
+    }
+}
+
+/// Translates the traffic of a UDP listener. Its cluster has the name of the Envoy listener and exists
+/// even without a route, so that a change of routes is only an EDS update and keeps the sessions.
+pub(super) fn udp(input: ApiInput<'_>, listener: &ResolvedListener) -> Traffic {
+    Traffic::Udp(ir::Backend {
+        edits: None,
+        source: udp_source(listener),
+        target: Target::External(listeners::port_name(input, listener).into()),
+        weight: 1,
+    })
+}
+
+/// Returns the field that decides where the datagrams of a UDP listener go.
+pub(super) fn udp_source(listener: &ResolvedListener) -> ir::Source {
+    match oldest_route(listener) {
+        Some(route) => route.resource.field("spec.rules[0].backendRefs"),
+        None => listener.source.clone(),
+    }
+}
+
+/// Translates the traffic of a TLS listener for each server name, which always include the listener's
+/// hostname. `port_hostnames` are those of all listeners on the port.
+///
+/// Of the routes for one server name, the one with the most specific hostname wins, and then the
+/// oldest.
+pub(super) fn tls<'a>(
+    input: ApiInput<'_>,
+    listener: &'a ResolvedListener,
+    port_hostnames: &BTreeSet<&str>,
+) -> Vec<(&'a str, Traffic)> {
+    let routes = listener.routes.values();
+    let mut claims: Vec<_> = routes
+        .flat_map(|route| {
+            let hostnames = route.hostnames_on(&listener.hostname);
+            hostnames.map(move |(served, own)| (&**served, &**own, &**route))
+        })
+        .filter(|(served, ..)| owner(served, port_hostnames) == &*listener.hostname)
+        .collect();
+    claims.sort_by_key(|(_, own, route)| (specificity(own), route.precedence()));
+    let mut traffic = BTreeMap::new();
+    for (served, _, route) in claims {
+        let entry = traffic.entry(served);
+        entry.or_insert_with(|| forward(input, route));
+    }
+    let unmatched = Traffic::Closed("no TLSRoute of the listener matches the server name");
+    traffic.entry(&listener.hostname).or_insert(unmatched);
+    traffic.into_iter().collect()
+}
+
+/// Returns the most specific of `hostnames` that covers `name`.
+fn owner<'a>(name: &str, hostnames: &BTreeSet<&'a str>) -> &'a str {
+    let parents = name.match_indices('.');
+    let wildcards = parents.map(|(dot, _)| format!("*{}", &name[dot..]));
+    let mut candidates = [name.to_owned()].into_iter().chain(wildcards);
+    let found = candidates.find_map(|candidate| hostnames.get(&*candidate).copied());
+    found.unwrap_or(ANY_HOST)
+}
+
+fn forward(input: ApiInput<'_>, route: &ResolvedRoute) -> Traffic {
+    let resolved = backends_of(route);
+    if resolved.is_empty() {
+        return Traffic::Closed("the route has no backend with a weight above zero");
+    }
+    let weighted = resolved.iter().map(|own| {
+        let field = format!("spec.rules[0].backendRefs[{}]", own.index);
+        let target = backends::target(input.view, &own.target);
+        (route.resource.field(field), target, own.weight)
+    });
+    let destinations = resolved.iter();
+    let destinations: Vec<_> = destinations
+        .filter_map(|own| backends::destination(&own.target))
+        .collect();
+    let (max_connect_attempts, idle_timeout) =
+        policies::tcp(destinations.iter().map(|tags| (tags, input.policies)));
+    Traffic::Tcp(ir::TcpRoute {
+        backends: backend::merge(weighted),
+        max_connect_attempts,
+        idle_timeout,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::owner;
+
+    #[test]
+    fn server_name_belongs_to_most_specific_listener() {
+        let hostnames = ["*", "*.com", "*.example.com", "a.example.com"].into();
+        for (name, expected) in [
+            ("a.example.com", "a.example.com"),
+            ("b.a.example.com", "*.example.com"),
+            ("*.a.example.com", "*.example.com"),
+            ("*.example.com", "*.example.com"),
+            ("example.com", "*.com"),
+            ("example.org", "*"),
+            ("*", "*"),
+        ] {
+            assert_eq!(owner(name, &hostnames), expected, "{name}");
+        }
+    }
+}
