@@ -19725,7 +19725,7 @@ components:
       properties:
         mesh:
           type: string
-          description: Mesh of the Secret.
+          description: Mesh of the Secret. Empty for a TLSSecret.
         name:
           type: string
           description: Name of the Secret.

@@ -23,7 +23,6 @@ use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_q
 use torii_api_types::status as document;
 use torii_api_types::status::{PropagationStatus, SecretPlacement, Status};
 use torii_auth::rbac::Action;
-use torii_kds::scope::GLOBAL_OBJECT_SUFFIX;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
 use torii_resource::meta::label;
@@ -344,11 +343,6 @@ impl GlobalRouteState {
         let mut zones = self.zones();
         for problem in zones.iter_mut().flat_map(|zone| &mut zone.problems) {
             name_remote_ingress(problem, &view);
-            // Only Gateway API objects have no mesh and can have this suffix.
-            let name = problem.resource.strip_suffix(GLOBAL_OBJECT_SUFFIX);
-            if let Some(name) = name.filter(|_| problem.mesh.is_empty()) {
-                problem.resource = name.to_owned();
-            }
         }
         // A resource that a zone has yet to store is not late.
         let stored_everywhere = zones.iter().map(|zone| (zone.epoch, zone.revision)).min();

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use torii_resource::ResourceKey;
 use torii_resource::format::ParseMode;
+use torii_resource::{ResourceKey, gateway_api};
 
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
@@ -123,6 +123,16 @@ impl Delete {
                 Ok(DeleteOutcome::Deleted(revision))
             }
             Err(ClientError::Rejected(problem)) if problem.status == 404 => {
+                if gateway_api::is_kind(kind.name)
+                    && (client
+                        .get(kind, "", &gateway_api::copy_name(&key.name))
+                        .await)
+                        .is_ok()
+                {
+                    return Err(Failure::Other(format!(
+                        "{title} is owned by the global control plane; delete it there"
+                    )));
+                }
                 if self.ignore_not_found {
                     print(&format!("{title} not found"))?;
                 }

@@ -1,10 +1,13 @@
 //! `torii describe`.
 
+mod conditions;
+
 use clap::Args;
 use serde_json::Value;
 use torii_api_types::status::{ReportedZone, Status};
-use torii_resource::kinds::{Mesh, Secret};
-use torii_resource::{Kind as _, ResourceKey, Revision, ZoneSelection};
+use torii_resource::kinds::Mesh;
+use torii_resource::meta::label::ORIGIN;
+use torii_resource::{Descriptor, Kind as _, ResourceKey, Revision, ZoneSelection, gateway_api};
 use torii_store::state::audit::AuditRecord;
 
 use crate::error::{Exit, Failure};
@@ -15,8 +18,8 @@ use torii_client::{ClientError, RestClient};
 use super::connect;
 use super::diff::redacted;
 use super::edit::as_written;
-use super::kind_arg::read_failure;
-use super::resource_arg::{ResourceArg, ScopeArgs};
+use super::kind_arg::has_placement;
+use super::resource_arg::{ResourceArg, ScopeArgs, read};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -47,18 +50,23 @@ impl Describe {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let (kind, key) = self.resource.find(&self.scope)?;
         let client = connect(&self.connection, terminal)?;
-        let resource = client.get(kind, &key.mesh, &key.name).await;
-        let resource = resource.map_err(|error| read_failure(error, kind, &key))?;
+        let resource = read(&client, kind, &key).await?;
         print_document(&as_written(redacted(resource.clone())), OutputFormat::Yaml)?;
         let status = client.status().await?;
         if status.role == "global"
-            && let Some(zones) = zones_with_keys(&client, &status, &key, &resource).await?
+            && let Some(zones) = zones_with_keys(&client, &status, kind, &key, &resource).await?
         {
             print(&format_section(
                 "Zones that have its private keys",
                 "none",
                 &zones,
             ))?;
+        }
+        // A ReferenceGrant has no status.
+        if gateway_api::KINDS.contains(&kind.name) && kind.name != "ReferenceGrant" {
+            let is_global = status.role == "global" || resource["labels"][ORIGIN] == "global";
+            let lines = conditions::read(&client, &key, is_global).await?;
+            print(&format_section("Status", "none", &lines))?;
         }
         let problems = issue::for_resource(&status, &key);
         print(&format_section("Problems", "none", &problems))?;
@@ -80,15 +88,15 @@ fn format_section(title: &str, placeholder: &str, lines: &[String]) -> String {
 async fn zones_with_keys(
     client: &RestClient,
     status: &Status,
+    kind: &Descriptor,
     key: &ResourceKey,
     resource: &Value,
 ) -> Result<Option<Vec<String>>, Failure> {
-    let kind = key.kind.as_str();
     let zones = status.zones.iter();
-    let recipients: Vec<&ReportedZone> = if kind == Mesh::DESCRIPTOR.name {
+    let recipients: Vec<&ReportedZone> = if kind.name == Mesh::DESCRIPTOR.name {
         let scope = zone_selection(resource);
         zones.filter(|zone| scope.contains(&zone.name)).collect()
-    } else if kind == Secret::DESCRIPTOR.name {
+    } else if has_placement(kind) {
         let placements = client.secret_placements().await?;
         let mut placements = placements.iter();
         let placement =

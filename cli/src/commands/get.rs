@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use torii_resource::kind::Descriptor;
-use torii_resource::kinds::{Mesh, Secret};
+use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, ResourceKey, gateway_api};
 
 use crate::error::{Exit, Failure};
@@ -17,8 +17,8 @@ use torii_client::{ClientError, RestClient};
 
 use super::connect;
 use super::edit::as_written;
-use super::kind_arg::{plural, read_failure};
-use super::resource_arg::{GLOBAL_COPY_SUFFIX, ScopeArgs, split};
+use super::kind_arg::{has_placement, plural, read_failure};
+use super::resource_arg::{ScopeArgs, read, split};
 
 mod columns;
 mod gateway_columns;
@@ -183,17 +183,7 @@ impl Get {
         target: &GetTarget,
     ) -> Result<Vec<KindResources>, Failure> {
         if let GetTarget::One(kind, name) = target {
-            let key = self.scope.key(kind, name);
-            let mut resource = client.get(kind, &key.mesh, &key.name).await;
-            if resource
-                .as_ref()
-                .is_err_and(|error| error.status() == Some(404))
-                && gateway_api::is_kind(kind.name)
-            {
-                let copy = format!("{}{GLOBAL_COPY_SUFFIX}", key.name);
-                resource = client.get(kind, "", &copy).await;
-            }
-            let resource = resource.map_err(|error| read_failure(error, kind, &key))?;
+            let resource = read(client, kind, &self.scope.key(kind, name)).await?;
             return Ok(vec![(kind, vec![resource])]);
         }
         let mesh = (!self.all_meshes).then_some(self.scope.mesh_arg.mesh());
@@ -205,7 +195,7 @@ impl Get {
                         let name = resource["name"].as_str().unwrap_or_default();
                         self.scope.has_in_namespace(kind, name)
                     });
-                    if kind.name == Secret::DESCRIPTOR.name && self.shows_current_state() {
+                    if has_placement(kind) && self.shows_current_state() {
                         add_secret_zones(client, &mut resources).await;
                     }
                     found.push((kind, resources));

@@ -39,6 +39,11 @@ pub(super) fn has_namespace(kind: &Descriptor) -> bool {
     kind.namespaced && gateway_api::is_kind(kind.name)
 }
 
+/// Returns whether the global control plane lists the zones that receive each resource of a kind.
+pub(super) fn has_placement(kind: &Descriptor) -> bool {
+    ["Secret", "TLSSecret"].contains(&kind.name)
+}
+
 /// Returns all kinds that users can read.
 pub(super) fn readable() -> impl Iterator<Item = &'static Descriptor> {
     let kinds = registry::KINDS.iter().map(|kind| &kind.descriptor);

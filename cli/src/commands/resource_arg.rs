@@ -1,15 +1,14 @@
 //! Arguments that identify a resource: `KIND NAME` or `KIND/NAME`, and the mesh or namespace.
 
 use clap::Args;
+use serde_json::Value;
+use torii_client::RestClient;
 use torii_resource::kind::Descriptor;
-use torii_resource::{ResourceKey, Scope};
+use torii_resource::{ResourceKey, Scope, gateway_api};
 
 use crate::error::Failure;
 
 use super::kind_arg;
-
-/// Ends the name under which a zone stores a Gateway API object from the global control plane.
-pub(super) const GLOBAL_COPY_SUFFIX: &str = "_global";
 
 /// Identifies one resource.
 #[derive(Args, Debug)]
@@ -93,7 +92,7 @@ impl ScopeArgs {
 
     /// Returns whether the resource with this stored name is in the selected namespace, if any.
     pub(super) fn has_in_namespace(&self, kind: &Descriptor, name: &str) -> bool {
-        let name = name.strip_suffix(GLOBAL_COPY_SUFFIX).unwrap_or(name);
+        let name = gateway_api::original_name(kind.name, name);
         let actual = name.rsplit_once('.').map(|(_, namespace)| namespace);
         (self.namespace_of(kind)).is_none_or(|selected| actual == Some(selected))
     }
@@ -102,6 +101,26 @@ impl ScopeArgs {
     fn namespace_of(&self, kind: &Descriptor) -> Option<&str> {
         self.namespace.as_deref().filter(|_| kind.namespaced)
     }
+}
+
+/// Reads a resource. In a zone, that can be the copy of a global Gateway API object.
+///
+/// # Errors
+/// Fails if the resource does not exist, or the request fails.
+pub(super) async fn read(
+    client: &RestClient,
+    kind: &Descriptor,
+    key: &ResourceKey,
+) -> Result<Value, Failure> {
+    let result = match client.get(kind, &key.mesh, &key.name).await {
+        Err(error) if error.status() == Some(404) && gateway_api::is_kind(kind.name) => {
+            client
+                .get(kind, "", &gateway_api::copy_name(&key.name))
+                .await
+        }
+        result => result,
+    };
+    result.map_err(|error| kind_arg::read_failure(error, kind, key))
 }
 
 /// Splits `KIND/NAME`, or returns a separate kind and name unchanged.

@@ -1,5 +1,6 @@
 //! Formats the problems of a status, one per line.
 
+use torii_api_types::gateway_api::is_about_content;
 use torii_api_types::status::{ReportedProblem, Severity, Status};
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, ResourceKey};
@@ -28,7 +29,8 @@ pub(crate) fn for_resource(status: &Status, key: &ResourceKey) -> Vec<String> {
                 ..problem.clone()
             });
         }
-        (is_zone && problem.zone == key.name).then(|| problem.clone())
+        (is_zone && problem.zone == key.name || is_about_content(problem, key))
+            .then(|| problem.clone())
     });
     problems.map(|problem| line(&problem, false)).collect()
 }

@@ -1,6 +1,8 @@
 //! A Gateway and a route that are written once at the global control plane and served by VMs in two
 //! zones.
 
+mod operations;
+
 use std::sync::Mutex;
 
 use torii_api_types::gateway_api::StatusChange;

@@ -45,7 +45,7 @@ impl fmt::Display for GatewaySelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (label, value) in [
             ("proxy", &self.proxy),
-            ("MeshGateway", &self.gateway),
+            ("gateway", &self.gateway),
             ("mesh", &self.mesh),
         ] {
             if let Some(value) = value {

@@ -85,7 +85,7 @@ pub struct NextExpiry {
 /// The zones that receive a Secret. An item of `GET /torii/secrets`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SecretPlacement {
-    /// Mesh of the Secret.
+    /// Mesh of the Secret. Empty for a TLSSecret.
     pub mesh: String,
     /// Name of the Secret.
     pub name: String,

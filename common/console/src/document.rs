@@ -46,15 +46,16 @@ impl ResourceAddress {
     /// Reads the parameters `kind`, `mesh` and `name`.
     pub(crate) fn from_request(request: &PageRequest) -> Result<Self, ConsoleError> {
         let kind = find_kind(&request.parameter("kind"))?;
-        let name = request.parameter("name");
-        // Zones report a global Gateway API object under the name of their copy.
-        let original = name.strip_suffix("_global");
-        let original = original.filter(|_| !request.is_zone() && gateway_api::is_kind(kind.name));
         Ok(Self {
             kind,
             mesh: request.parameter("mesh"),
-            name: original.unwrap_or(&name).to_owned(),
+            name: request.parameter("name"),
         })
+    }
+
+    /// Returns the name that the resource was written with.
+    pub(crate) fn shown_name(&self) -> &str {
+        gateway_api::original_name(self.kind.name, &self.name)
     }
 
     /// Returns the path of the resource in the REST API.
@@ -76,7 +77,7 @@ impl ResourceAddress {
     pub(crate) fn command(&self, verb: &str) -> String {
         let flag = if self.mesh.is_empty() { "" } else { "--mesh" };
         let kind = self.kind.name.to_lowercase();
-        links::command(&["torii", verb, &kind, &self.name, flag, &self.mesh])
+        links::command(&["torii", verb, &kind, self.shown_name(), flag, &self.mesh])
     }
 
     /// Reads the resource from this node. `format` is `kubernetes`, or empty for Universal.
@@ -88,11 +89,18 @@ impl ResourceAddress {
         if self.name.is_empty() {
             return Err(ConsoleError::bad_request("the parameter `name` is missing"));
         }
-        let path = links::with_query(
-            &self.path(),
-            &[("consistency", "stale"), ("format", format)],
-        );
-        let (headers, document) = request.rest.call(Request::get(path), String::new()).await?;
+        let get = |path: String| {
+            let path = links::with_query(&path, &[("consistency", "stale"), ("format", format)]);
+            request.rest.call(Request::get(path), String::new())
+        };
+        let (headers, document) = match get(self.path()).await {
+            // A zone may have the object only as a copy from the global control plane.
+            Err(error) if error.status == 404 && gateway_api::is_kind(self.kind.name) => {
+                let copy = get(gateway_api::copy_name(&self.path())).await;
+                copy.map_err(|_| error)?
+            }
+            result => result?,
+        };
         let etag = headers.get(ETAG).and_then(|etag| etag.to_str().ok());
         Ok(DisplayedResource {
             etag: etag.unwrap_or_default().to_owned(),

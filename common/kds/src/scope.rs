@@ -34,10 +34,6 @@ mod zone_tag;
 pub use entry::{Changes, SyncEntry};
 pub use import::{ImportError, SyncOrigin};
 
-/// Suffix of the names under which zones store the Gateway API objects of the global control plane.
-/// No Kubernetes name has an underscore, so they never collide with the zone's own objects.
-pub const GLOBAL_OBJECT_SUFFIX: &str = "_global";
-
 const GLOBAL: &str = "global";
 const ZONE: &str = "zone";
 const CLUSTER_ID_CONFIG: &str = "kuma-cluster-id";
@@ -246,7 +242,7 @@ impl SyncScope {
             return name;
         }
         if gateway_api::is_kind(resource.key.kind.as_str()) {
-            return format!("{}{GLOBAL_OBJECT_SUFFIX}", resource.key.name);
+            return gateway_api::copy_name(&resource.key.name);
         }
         // A zone's own list has the same name.
         if matches!(self, Self::ToZone { .. }) && is_user_revocations(&resource.key) {

@@ -22,6 +22,7 @@ mod stream_route;
 mod supporting;
 
 use crate::kind::{Access, Descriptor, Scope, SyncFlags};
+use crate::tags::{SERVICE, Tags};
 
 pub(crate) use admission::admit;
 pub use gateway::{
@@ -59,6 +60,10 @@ pub const GLOBAL_CLASS: &str = "torii-global";
 /// The gateway tag with which a Dataplane names its Gateway, as `NAMESPACE/NAME`.
 pub const GATEWAY_TAG: &str = "torii.io/gateway";
 
+/// No Kubernetes name has an underscore, so a name with this suffix is never that of a zone's own
+/// object.
+const COPY_SUFFIX: &str = "_global";
+
 /// The kinds of the API group.
 pub const KINDS: [&str; 10] = [
     "BackendTLSPolicy",
@@ -92,6 +97,25 @@ pub fn is_kind(kind: &str) -> bool {
 /// the same one.
 pub fn service_name(gateway: &NamespacedName) -> String {
     format!("{}_{}_gateway", gateway.name, gateway.namespace)
+}
+
+/// Returns the Gateway that a proxy with these tags may serve. The service tag is the one that the
+/// proxy's token is checked for, so it decides who gets the Gateway's private keys.
+pub fn claimed_gateway(tags: &Tags) -> Option<NamespacedName> {
+    let name = NamespacedName::parse(tags.get(GATEWAY_TAG)?)?;
+    (*tags.get(SERVICE)? == service_name(&name)).then_some(name)
+}
+
+/// Returns the name under which zones store an object of the global control plane.
+pub fn copy_name(name: &str) -> String {
+    format!("{name}{COPY_SUFFIX}")
+}
+
+/// Returns the name that a stored resource of any kind was written with, which is the one to show to
+/// users. Reverses [`copy_name`].
+pub fn original_name<'a>(kind: &str, stored: &'a str) -> &'a str {
+    let original = stored.strip_suffix(COPY_SUFFIX);
+    original.filter(|_| is_kind(kind)).unwrap_or(stored)
 }
 
 /// Describes a namespaced kind that users write on either control plane.

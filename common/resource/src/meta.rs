@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::compact_map::CompactMap;
+use crate::gateway_api::original_name;
 use crate::kind::Kind;
 
 /// Sequence number of a committed batch of changes. Starts at 1 and increases by one per applied
@@ -100,10 +101,12 @@ impl ResourceKey {
 }
 
 impl fmt::Display for ResourceKey {
-    /// `MeshGateway default/edge-gateway`, or `Mesh default` without a mesh.
+    /// `MeshGateway default/edge-gateway`, or `Mesh default` without a mesh. A zone's copy of a
+    /// Gateway API object has the name of the original.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.mesh.is_empty() {
-            write!(f, "{} {}", self.kind, self.name)
+            let name = original_name(self.kind.as_str(), &self.name);
+            write!(f, "{} {name}", self.kind)
         } else {
             write!(f, "{} {}/{}", self.kind, self.mesh, self.name)
         }

@@ -9,7 +9,7 @@ use crate::kind::{Descriptor, Kind as _, Mode};
 use crate::kinds::{Mesh, Secret};
 use crate::labels::Labels;
 use crate::meta::label;
-use crate::name;
+use crate::{gateway_api, name};
 
 /// The zones that receive a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,6 +46,11 @@ fn parse_zone_names(value: &str) -> impl Iterator<Item = String> {
 pub(crate) fn check(descriptor: &Descriptor, mode: &Mode, value: &str) -> Result<(), &'static str> {
     let scoped = [Mesh::DESCRIPTOR.name, Secret::DESCRIPTOR.name, "Gateway"];
     if !scoped.contains(&descriptor.name) {
+        if gateway_api::is_kind(descriptor.name) {
+            return Err(
+                "has no effect on this kind, which goes to the zones of its Gateways. Set it on the Gateway instead",
+            );
+        }
         return Err(
             "limits a Mesh, a Secret or a Gateway to certain zones and has no effect on other kinds. Label the Mesh instead",
         );

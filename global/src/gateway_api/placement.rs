@@ -28,12 +28,14 @@ use torii_store::View;
 pub(crate) struct GatewayZones {
     /// From the Gateway's own label.
     pub(crate) selected: ZoneSelection,
-    mesh: ZoneSelection,
+    /// `None` if the mesh does not exist. Deleting a mesh must not send the certificates of its
+    /// Gateways to zones outside of it.
+    pub(crate) mesh: Option<ZoneSelection>,
 }
 
 impl GatewayZones {
     pub(crate) fn contains(&self, zone: &str) -> bool {
-        self.selected.contains(zone) && self.mesh.contains(zone)
+        self.selected.contains(zone) && self.mesh.as_ref().is_some_and(|it| it.contains(zone))
     }
 }
 
@@ -56,9 +58,7 @@ impl GatewayPlacement {
             let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
             let zones = GatewayZones {
                 selected: ZoneSelection::from_labels(&resource.labels),
-                mesh: mesh.map_or(ZoneSelection::All, |it| {
-                    ZoneSelection::from_labels(&it.labels)
-                }),
+                mesh: mesh.map(|it| ZoneSelection::from_labels(&it.labels)),
             };
             placement
                 .gateways

@@ -13,6 +13,7 @@ use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, SERVED,
 };
 use torii_resource::gateway_api::{self, GatewayClass, ParentRef, SourceMeta};
+use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
@@ -20,6 +21,7 @@ use super::placement::{GatewayPlacement, GatewayZones, parent_refs};
 use super::sum::{self, Freshness, ZoneAnswer};
 
 const NO_PARENT: &str = "no parent is a Gateway of the global control plane, so no zone receives it. Apply the Gateway there, or correct the reference";
+const NO_MESH: &str = "does not receive a Gateway whose mesh does not exist";
 
 /// Whether a zone reports on Gateway API objects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -183,6 +185,7 @@ impl Summary {
             let zone = self.zones.get(name);
             let value = zone.and_then(|zone| zone.objects.statuses.get(id));
             let freshness = match zone.map(|zone| (zone, zone.link)) {
+                _ if gateways.iter().all(|it| it.mesh.is_none()) => Freshness::Unsupported(NO_MESH),
                 _ if !gateways.iter().any(|it| it.contains(name)) => {
                     Freshness::Unsupported("is outside the zones of the Gateway's mesh")
                 }
@@ -315,7 +318,7 @@ impl Summary {
                     (Freshness::Behind, _) if is_gateway || id.is_route() => {
                         problems.push(waiting_problem(zone, id));
                     }
-                    (Freshness::Unsupported(why), _) if is_gateway => {
+                    (Freshness::Unsupported(why), _) if is_gateway && why != NO_MESH => {
                         problems.push(error(format!("zone {zone} {why}")));
                     }
                     _ => {}
@@ -328,7 +331,13 @@ impl Summary {
             if !is_gateway {
                 continue;
             }
-            if answers.is_empty() {
+            if zones.iter().all(|it| it.mesh.is_none()) {
+                let mesh = object.resource.label(label::MESH).unwrap_or("default");
+                problems.push(error(format!(
+                    "no zone receives it, because Mesh {mesh} does not exist. Create the Mesh, or correct {}",
+                    label::MESH
+                )));
+            } else if answers.is_empty() {
                 let reason = "no zone that supports Gateway API is selected".to_owned();
                 problems.push(problem(Severity::Error, ProblemCategory::NoEffect, reason));
             }

@@ -1,11 +1,11 @@
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use torii_api::resources::system_change::create;
+use torii_api::resources::system_change::{create, remove};
 use torii_api_types::gateway_api::{ApiObjectId, next_report};
 use torii_proto::torii::status::v1::ZoneReport;
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, find};
-use torii_resource::gateway_api::{GROUP, GatewayAddress, NamespacedName};
+use torii_resource::gateway_api::{GROUP, GatewayAddress, NamespacedName, is_kind};
 use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey, Stamp};
 use torii_store::{Proposal, StoreConfig};
@@ -24,10 +24,12 @@ impl Fixture {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(StoreConfig::single("n1", dir.path()), None).await;
         let shared = SharedStatus::new("n1", CancellationToken::new());
-        Self {
+        let fixture = Self {
             summed: SummedStatus::new(store.unwrap(), shared),
             _dir: dir,
-        }
+        };
+        fixture.create("Mesh", "default", None, json!({})).await;
+        fixture
     }
 
     async fn create(&self, kind: &str, name: &str, zones: Option<&str>, spec: Value) {
@@ -49,7 +51,8 @@ impl Fixture {
     fn placed(&self, zone: &str) -> Vec<String> {
         let view = self.summed.store.view();
         let placement = GatewayPlacement::new(&view);
-        let placed = view.iter().filter(|it| placement.includes(zone, it));
+        let objects = view.iter().filter(|it| is_kind(it.key.kind.as_str()));
+        let placed = objects.filter(|it| placement.includes(zone, it));
         let mut names = Vec::from_iter(placed.map(|it| it.key.name.clone()));
         names.sort();
         names
@@ -155,6 +158,33 @@ async fn routes_and_permitted_certificates_follow_their_gateway() {
     assert!(global.placed("east").contains(&"key.bank".to_owned()));
     assert!(!global.placed("west").contains(&"key.bank".to_owned()));
     assert_eq!(global.placed("north"), [""; 0]);
+    global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn no_zone_receives_gateway_or_certificate_after_their_mesh_is_deleted() {
+    let global = Fixture::new().await;
+    global.connect("east", "torii").await;
+    let gateway = json!({ "listeners": listeners(json!([{ "name": "key" }])) });
+    global.create("Gateway", "edge.shop", None, gateway).await;
+    global
+        .create("TLSSecret", "key.shop", None, json!({}))
+        .await;
+    assert_eq!(global.placed("east"), ["edge.shop", "key.shop"]);
+
+    let view = global.summed.store.view();
+    let mesh = view.get(&ResourceKey::new("Mesh", "", "default")).unwrap();
+    let proposal = Proposal {
+        changes: vec![remove(mesh)],
+        ..Proposal::default()
+    };
+    global.summed.store.propose(proposal).await.unwrap();
+    assert_eq!(global.placed("east"), [""; 0]);
+    let (_, problems) = global.summed.report();
+    let [problem] = &problems[..] else {
+        panic!("{problems:?}");
+    };
+    assert!(problem.is_error() && problem.reason.contains("Mesh default does not exist"));
     global.summed.store.shutdown().await;
 }
 

@@ -6,18 +6,20 @@ use std::collections::BTreeMap;
 use torii_api_types::status::{ReportedProblem, SecretPlacement, Severity};
 use torii_kds::WireKey;
 use torii_kds::scope::Variant;
+use torii_resource::gateway_api::TLSSecret;
 use torii_resource::kinds::{MeshGateway, Secret, Zone};
 use torii_resource::meta::label;
 use torii_resource::secret_refs::referenced_by;
-use torii_resource::{Kind as _, ResourceKey};
+use torii_resource::{JsonKind as _, Kind as _, ResourceKey};
 use torii_store::View;
 
 use super::encode::scope;
 use super::mesh_placement;
 use super::scope_filter::ExcludedResources;
 use super::zone_type::was_torii;
+use crate::gateway_api::placement::GatewayPlacement;
 
-/// Lists every Secret with the zones that receive it. A Torii zone that receives only the public
+/// Lists every Secret and TLSSecret with the zones that receive it. A Torii zone that receives only the public
 /// part of a signing key is not listed.
 pub(crate) fn secret_placements(view: &View) -> Vec<SecretPlacement> {
     let zones = view.list(Zone::DESCRIPTOR.name).map(|zone| {
@@ -46,7 +48,18 @@ pub(crate) fn secret_placements(view: &View) -> Vec<SecretPlacement> {
             zones: receivers.map(|(name, ..)| (*name).to_owned()).collect(),
         }
     });
-    placements.collect()
+    let gateways = GatewayPlacement::new(view);
+    let tls_secrets = view.list(TLSSecret::DESCRIPTOR.name).map(|secret| {
+        let receivers = zones
+            .iter()
+            .filter(|(zone, scope, _)| scope.includes(secret) && gateways.includes(zone, secret));
+        SecretPlacement {
+            mesh: String::new(),
+            name: secret.key.name.clone(),
+            zones: receivers.map(|(name, ..)| (*name).to_owned()).collect(),
+        }
+    });
+    placements.chain(tls_secrets).collect()
 }
 
 /// Returns a problem for each Secret that a zone needs but does not receive: certificates

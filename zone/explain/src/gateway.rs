@@ -164,10 +164,9 @@ fn evaluate_request<'a>(
     // The user may have expected a shadowed route to apply.
     let shadowed = ir::shadowed_routes(&host.domain, &host.routes).into_iter();
     explanation.notes.extend(shadowed.map(|(route, reason)| {
-        format!(
-            "{} of {} {reason}",
-            route.source.field, route.source.resource.name
-        )
+        let ir::Source { resource, field } = &route.source;
+        let name = torii_resource::gateway_api::original_name(resource.kind, &resource.name);
+        format!("{field} of {name} {reason}")
     }));
     let (step, found) = select::route(&host.routes, &headers, &mut explanation.notes);
     explanation.route = step;

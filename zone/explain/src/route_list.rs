@@ -7,6 +7,7 @@ use torii_api_types::gateway_routes::{
     GatewayRouteList, ListedPolicy, ListedPort, ListedResource, ListedRoute,
 };
 use torii_ir::{self as ir, Action, DownstreamTls, PathMatch, Traffic};
+use torii_resource::gateway_api::original_name;
 
 use crate::backend;
 use crate::matching::describe_conditions;
@@ -211,6 +212,6 @@ fn resource(source: &ir::Source) -> ListedResource {
     ListedResource {
         kind: source.resource.kind.to_owned(),
         mesh: source.resource.mesh.to_string(),
-        name: source.resource.name.to_string(),
+        name: original_name(source.resource.kind, &source.resource.name).to_owned(),
     }
 }

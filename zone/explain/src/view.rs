@@ -18,7 +18,7 @@ use crate::telemetry::{describe_log, describe_tracing};
 pub enum GatewaySelectorError {
     /// No gateway matches.
     #[error(
-        "builtin gateway not found{0}; a MeshGateway must select a Dataplane with networking.gateway.type BUILTIN"
+        "builtin gateway not found{0}; a MeshGateway must select a Dataplane with networking.gateway.type BUILTIN, or its tag torii.io/gateway must name a Gateway"
     )]
     NotFound(GatewaySelector),
     /// Several MeshGateways match.
@@ -39,14 +39,11 @@ pub fn select_gateway(
     let mut found: BTreeMap<String, GatewayView> = BTreeMap::new();
     for id in index.proxies().filter(|id| matches_id(selector, id)) {
         let Some(view) = index.view(id) else { continue };
-        let gateway = view.group.gateway.as_ref().map(|gateway| &gateway.key);
-        let api = view.group.api.as_ref().map(|api| &api.gateway.meta.key);
-        let gateway = gateway.or(api);
-        let expected = selector.gateway.as_ref();
-        if expected.is_some_and(|name| gateway.is_none_or(|key| key.name != *name)) {
+        let gateway = index.served_gateway(id).map(|served| served.name);
+        if selector.gateway.is_some() && selector.gateway != gateway {
             continue;
         }
-        let name = gateway.map(|key| format!("{}/{}", id.mesh, key.name));
+        let name = gateway.map(|name| format!("{}/{name}", id.mesh));
         // A proxy without a MeshGateway matches only if it is selected by name.
         let Some(name) = name.or_else(|| selector.proxy.clone()) else {
             continue;

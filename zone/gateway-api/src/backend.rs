@@ -106,6 +106,12 @@ impl RouteBackends<'_, '_> {
             None => match self.fallback(&used) {
                 Some(target) => return Ok(target),
                 None if objects.has_placeholders => "",
+                None if self.route.is_global && usage != BackendUse::Udp => {
+                    return Err(not_found(format!(
+                        "Service {service} not found in this zone, and no zone has the mesh service {}",
+                        used.mesh_name()
+                    )));
+                }
                 None => return Err(not_found(format!("Service {service} not found"))),
             },
         };

@@ -8,6 +8,7 @@ use imbl::OrdMap;
 use serde::{Serialize, Serializer};
 
 use torii_resource::Stamp;
+use torii_resource::gateway_api::original_name;
 use torii_resource::hostname::specificity;
 use torii_resource::http_match::{self, HttpMatch, MatchRank};
 use torii_resource::targetref::TargetRefPolicy;
@@ -107,7 +108,7 @@ pub struct RouteId {
 impl fmt::Display for RouteId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ResourceRef { kind, mesh, name } = &self.resource;
-        let (rule, r#match) = (self.rule, self.r#match);
+        let (name, rule, r#match) = (original_name(kind, name), self.rule, self.r#match);
         let slash = if mesh.is_empty() { "" } else { "/" };
         write!(f, "{kind}/{mesh}{slash}{name}/rule/{rule}/match/{match}")
     }

@@ -13,7 +13,7 @@ use torii_proto::torii::status::v1::{
     ProxyActivity, ProxyReport, ProxyType, Rejection, ServedGateway, TagSet,
 };
 use torii_resource::Revision;
-use torii_resource::gateway_api::GATEWAY_TAG;
+use torii_resource::gateway_api::{GATEWAY_TAG, claimed_gateway};
 use torii_resource::tags::{SERVICE, Tags};
 
 /// The known state of an expected proxy.
@@ -117,10 +117,16 @@ fn not_serving_reason(expected: &ExpectedProxy, proxy_type: ProxyType) -> String
     }
     if proxy_type == ProxyType::BuiltinGateway && expected.gateway.is_none() {
         let tags = expected.networking.iter().flat_map(|it| &it.gateway);
-        if let Some(gateway) = tags.filter_map(|it| it.tags.get(GATEWAY_TAG)).next_back() {
-            return format!(
-                "Gateway {gateway} is not accepted in this zone and mesh, so this proxy has no listeners"
-            );
+        let mut tags = tags.map(|it| &it.tags);
+        if let Some(tags) = tags.find(|tags| tags.contains_key(GATEWAY_TAG)) {
+            return match claimed_gateway(tags) {
+                Some(gateway) => format!(
+                    "Gateway {gateway} is not accepted in this zone and mesh, so this proxy has no listeners"
+                ),
+                None => format!(
+                    "has no listeners, because it needs the tags {GATEWAY_TAG}: NAMESPACE/NAME and {SERVICE}: NAME_NAMESPACE_gateway for the same Gateway"
+                ),
+            };
         }
         return "no MeshGateway selects this proxy, so it has no listeners".to_owned();
     }

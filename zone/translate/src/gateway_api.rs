@@ -104,10 +104,10 @@ impl GatewayApiTranslator {
     }
 }
 
-/// Returns the SDS name of a certificate. It does not depend on the content, so a renewal changes no
-/// listener or cluster.
+/// Returns the SDS name of a certificate. It depends neither on the content nor on whether the Secret
+/// is the zone's own, so a renewal changes no listener or cluster.
 fn certificate_name(resolved: &ResolvedCertificate) -> SecretName {
-    SecretName::new(format!("cert:{}", resolved.source.resource.name))
+    SecretName::new(format!("cert:{}", resolved.secret.resource_name()))
 }
 
 fn certificate(resolved: &ResolvedCertificate) -> (SecretName, Arc<ir::Secret>) {

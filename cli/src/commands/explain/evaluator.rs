@@ -7,8 +7,9 @@ use torii_api_types::explain::{
     NormalizedRequest, OutboundExplanation, OutboundOutcome, OutboundQuery, RequestOutcome,
 };
 use torii_client::RestClient;
+use torii_resource::gateway_api::{Gateway, original_name};
 use torii_resource::kinds::MeshGateway;
-use torii_resource::{Kind as _, ResourceKey};
+use torii_resource::{Descriptor, JsonKind as _, Kind as _, ResourceKey};
 use torii_runtime::clock;
 
 use crate::commands::manifests::Manifests;
@@ -100,17 +101,29 @@ impl Evaluator {
     }
 }
 
-/// Explains a request to a MeshGateway that has no proxy. Returns `None` if there is no such
-/// MeshGateway either.
+/// Explains a request to a MeshGateway or Gateway that has no proxy. Returns `None` if there is no
+/// such resource either.
 async fn explain_unserved(client: &RestClient, query: &ExplainRequest) -> Option<Explanation> {
     let GatewaySelector { mesh, gateway, .. } = &query.selector;
-    let declared = client.list(&MeshGateway::DESCRIPTOR, mesh.as_deref()).await;
-    let key = declared.ok()?.iter().find_map(|resource| {
-        let (mesh, name) = (resource["mesh"].as_str()?, resource["name"].as_str()?);
-        let is_selected = gateway.as_ref().is_none_or(|gateway| gateway == name);
-        is_selected.then(|| ResourceKey::of::<MeshGateway>(mesh, name))
-    })?;
-    let reason = "no connected zone has a proxy that serves this MeshGateway; start a builtin gateway that its selectors match";
+    let find = async |kind: &Descriptor| {
+        let declared = client.list(kind, mesh.as_deref()).await;
+        declared.ok()?.iter().find_map(|resource| {
+            let name = original_name(kind.name, resource["name"].as_str()?);
+            let mesh = resource["mesh"].as_str().unwrap_or_default();
+            let is_selected = gateway.as_ref().is_none_or(|gateway| gateway == name);
+            is_selected.then(|| ResourceKey::new(kind.name, mesh, name))
+        })
+    };
+    let (key, reason) = match find(&MeshGateway::DESCRIPTOR).await {
+        Some(key) => (
+            key,
+            "no connected zone has a proxy that serves this MeshGateway; start a builtin gateway that its selectors match",
+        ),
+        None => (
+            find(&Gateway::DESCRIPTOR).await?,
+            "no connected zone has a proxy that serves this Gateway; `torii status` shows why",
+        ),
+    };
     Some(Explanation {
         gateway: Some(key.to_string()),
         request: NormalizedRequest::from_request(&query.request),

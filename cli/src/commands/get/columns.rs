@@ -174,6 +174,12 @@ pub(super) fn render_table(
     if has_zones {
         headers.push("ZONES");
     }
+    // A zone can have an object of its own with the same name.
+    let has_origin = has_namespace(kind)
+        && (resources.iter()).any(|resource| resource["labels"][label::ORIGIN] == "global");
+    if has_origin {
+        headers.push("ORIGIN");
+    }
     let mut output = TextTable::new(&headers, false);
     for resource in resources {
         let mut cells = Vec::with_capacity(headers.len());
@@ -191,6 +197,9 @@ pub(super) fn render_table(
         }
         if has_zones {
             cells.push(abbreviate(items(&resource[ZONES]).map(text).collect()));
+        }
+        if has_origin {
+            cells.push(text(&resource["labels"][label::ORIGIN]));
         }
         output.plain_row(cells.iter().map(String::as_str));
     }

@@ -10,6 +10,7 @@ use crate::commands::kind_arg;
 use crate::error::Failure;
 use crate::output::{print_streaming, serialize_document};
 use torii_client::RestClient;
+use torii_resource::gateway_api::original_name;
 
 use super::{Get, GetFormat, GetTarget, KindResources, OutputFormat};
 
@@ -51,6 +52,7 @@ pub(super) async fn watch(
                 Some(_) if existing.insert(title.clone()) => "created",
                 Some(_) => "updated",
             };
+            let title = kind_arg::title(kind, &change.mesh, original_name(kind.name, &change.name));
             match get.output {
                 GetFormat::Json => print_streaming(&document(change, revision).to_string()),
                 GetFormat::Yaml => {
@@ -85,7 +87,10 @@ fn document(change: WatchChange, revision: u64) -> Value {
 
 fn is_selected(change: &WatchChange, get: &Get, target: &GetTarget) -> bool {
     let name_matches = match target {
-        GetTarget::One(kind, name) => get.scope.key(kind, name).name == change.name,
+        GetTarget::One(kind, name) => {
+            let selected = get.scope.key(kind, name).name;
+            selected == change.name || selected == original_name(kind.name, &change.name)
+        }
         _ => true,
     };
     name_matches

@@ -180,6 +180,22 @@ impl WaitTarget {
             false => problem,
         }));
         outcome.extend(self.status_problems(status));
+        // No zone reports a problem if all zones of a Gateway are disconnected.
+        if outcome.errors.is_empty() {
+            let unserved = self.written().filter(|scope| {
+                let is_route = scope.key().kind.as_str().ends_with("Route");
+                scope.is_gateway_api()
+                    && (is_route || is_api_parent(scope))
+                    && scope.proxies(zones).next().is_none()
+            });
+            outcome.extend(unserved.map(|scope| ReportedProblem {
+                severity: Severity::Error,
+                category: ProblemCategory::NoEffect,
+                resource: scope.key().to_string(),
+                reason: "no proxy of a connected zone serves it".to_owned(),
+                ..ReportedProblem::default()
+            }));
+        }
         if !is_known && outcome.errors.is_empty() && self.written().next().is_some() {
             outcome.errors.push(ReportedProblem {
                 severity: Severity::Error,

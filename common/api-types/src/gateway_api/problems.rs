@@ -1,5 +1,7 @@
 //! Converts the conditions of Gateway API objects to the problems of `torii status`.
 
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::original_name;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED, SERVED,
 };
@@ -81,6 +83,22 @@ pub fn waiting_problem(zone: &str, id: &ApiObjectId) -> ReportedProblem {
         reason: WAITING.to_owned(),
         ..ReportedProblem::default()
     }
+}
+
+/// Returns whether a problem says that the TLSSecret or CABundle `key` is invalid. Those kinds have no
+/// status, so the objects that refer to them report it.
+pub fn is_about_content(problem: &ReportedProblem, key: &ResourceKey) -> bool {
+    let kind = key.kind.as_str();
+    let noun = match kind {
+        "TLSSecret" => "Secret",
+        "CABundle" => "ConfigMap",
+        _ => return false,
+    };
+    let parts = original_name(kind, &key.name).rsplit_once('.');
+    parts.is_some_and(|(name, namespace)| {
+        let mention = format!(" {noun} {namespace}/{name}:");
+        problem.reason.contains(&mention)
+    })
 }
 
 /// Returns whether a problem is a [`waiting_problem`].

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use torii_proto::torii::status::v1 as wire;
+use torii_resource::ResourceKey;
 
 use crate::{is_default, known_or_default};
 
@@ -151,11 +152,7 @@ impl fmt::Display for ReportedProblem {
 
 impl From<wire::Problem> for ReportedProblem {
     fn from(problem: wire::Problem) -> Self {
-        let resource = if problem.mesh.is_empty() {
-            format!("{} {}", problem.kind, problem.name)
-        } else {
-            format!("{} {}/{}", problem.kind, problem.mesh, problem.name)
-        };
+        let resource = ResourceKey::new(&problem.kind, &problem.mesh, &problem.name).to_string();
         Self {
             // A severity that this version does not know is an error.
             severity: if problem.severity == i32::from(wire::Severity::Warning) {

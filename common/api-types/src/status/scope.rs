@@ -22,6 +22,7 @@ use super::{
     ProblemCategory, ProxyState, ReportedListener, ReportedProblem, ReportedProxy,
     ReportedProxyType, ReportedZone, Severity,
 };
+use crate::gateway_api::is_about_content;
 
 /// The proxies that a resource configures.
 #[derive(Clone, Debug)]
@@ -259,7 +260,7 @@ impl ResourceScope {
     ///
     /// The sync state of [`Self::proxies`] is not included.
     pub fn is_affected_by(&self, problem: &ReportedProblem, zones: &[ReportedZone]) -> bool {
-        if problem.resource == self.title {
+        if problem.resource == self.title || is_about_content(problem, &self.key) {
             return true;
         }
         if problem.mesh != self.mesh() || problem.category != ProblemCategory::Configuration {

@@ -9,6 +9,7 @@ use torii_api_types::adoption::{AdoptedMesh, AdoptionChange, AdoptionEffect, Zon
 use torii_api_types::inspect::policies::DataplanePolicies;
 use torii_api_types::status::ReportedZone;
 use torii_proto::kuma::mesh::v1alpha1::{Mesh as MeshSpec, Selector};
+use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::kinds::{Dataplane, Mesh, TrafficPermission};
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
@@ -154,7 +155,11 @@ fn review_permissions(view: &View, mesh: &ResourceKey) -> AdoptionChange {
 fn review_gateways(view: &View, mesh: &str, proxies: &[&Resource]) -> Vec<AdoptionChange> {
     let policies = Policies::for_mesh(view, mesh, "");
     let changes = proxies.iter().filter_map(|proxy| {
-        networking(proxy).filter(is_builtin_gateway)?;
+        let gateway = networking(proxy).filter(is_builtin_gateway)?.gateway?;
+        // A zone keeps its own Gateway API objects.
+        if gateway.tags.contains_key(GATEWAY_TAG) {
+            return None;
+        }
         let reason = match policies.for_proxy(proxy) {
             DataplanePolicies::SidecarDataplane { .. } => {
                 "no MeshGateway selects this gateway proxy, so it closes all its ports".to_owned()

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use torii_proto::kuma::mesh::v1alpha1::MeshGateway as Spec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
+use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::kinds::MeshGateway;
 use torii_resource::meta::label;
 use torii_resource::tags::{TagRank, Tags, match_rank};
@@ -23,15 +24,16 @@ impl<'a> Gateways<'a> {
     }
 
     /// Returns the MeshGateway that selects the proxy most specifically. Ties go to the newest,
-    /// then to the first by name. Returns `None` if the proxy is not a builtin gateway or nothing
-    /// selects it. A zone's own MeshGateway selects only proxies of that zone.
+    /// then to the first by name. Returns `None` if the proxy is not a builtin gateway, names a
+    /// Gateway of Gateway API, or nothing selects it. A zone's own MeshGateway selects only proxies of
+    /// that zone.
     pub(super) fn select_for_proxy(
         &self,
         dataplane: &Resource,
         networking: &Networking,
     ) -> Option<(&'a Resource, &Spec)> {
         let proxy = networking.gateway.as_ref()?;
-        if proxy.r#type() != GatewayType::Builtin {
+        if proxy.r#type() != GatewayType::Builtin || proxy.tags.contains_key(GATEWAY_TAG) {
             return None;
         }
         let candidates = self.0.iter().filter_map(|(resource, spec)| {

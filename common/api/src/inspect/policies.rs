@@ -71,7 +71,9 @@ impl<'a> Policies<'a> {
         let (gateway, spec) = self.gateways.select_for_proxy(dataplane, networking)?;
         let listeners = tagged_listeners(spec, networking).into_iter();
         let listeners = listeners.map(|(spec, tags)| ProxyListener {
-            matched: self.target_refs.for_listener(dataplane, gateway, &tags),
+            matched: self
+                .target_refs
+                .for_listener(dataplane, gateway.display_name(), &tags),
             spec,
             tags,
         });
@@ -110,7 +112,11 @@ impl<'a> Policies<'a> {
                 collector.add_inbound(&part, &matched);
                 collector.add_outbound(&part, &matched);
             }
-        } else if !is_builtin_gateway(&networking) {
+        } else if is_builtin_gateway(&networking) {
+            let matched = self.target_refs.for_api_gateway(dataplane, &networking);
+            collector.add_inbound("gateway", &matched);
+            collector.add_outbound("gateway", &matched);
+        } else {
             let (whole, inbounds) = self.target_refs.for_sidecar(dataplane, &networking);
             for (inbound, matched) in networking.inbound.iter().zip(&inbounds) {
                 collector.add_inbound(&format!("inbound :{}", inbound.port), matched);
@@ -325,7 +331,10 @@ impl<'a> Policies<'a> {
         only: Option<&ResourceKey>,
     ) -> Vec<PolicyAttachment> {
         let matched = match is_builtin_gateway(networking) {
-            true => (MatchedPolicies::default(), Vec::new()),
+            true => (
+                self.target_refs.for_api_gateway(dataplane, networking),
+                Vec::new(),
+            ),
             false => self.target_refs.for_sidecar(dataplane, networking),
         };
         let all = attachments(&self.tables, networking, &matched).into_iter();

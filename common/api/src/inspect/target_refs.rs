@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+use torii_resource::gateway_api::claimed_gateway;
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
 use torii_resource::tags::{SERVICE, Tags};
@@ -48,17 +49,32 @@ impl<'a> TargetRefs<'a> {
         (self.table.matching(&attachments), inbounds.collect())
     }
 
+    /// Returns the policies that all listeners of a Gateway of Gateway API share. Empty if the
+    /// builtin gateway names none.
+    pub(super) fn for_api_gateway(
+        &self,
+        dataplane: &Resource,
+        networking: &Networking,
+    ) -> MatchedPolicies {
+        let matched = networking.gateway.as_ref().and_then(|proxy| {
+            let name = claimed_gateway(&proxy.tags)?.resource_name();
+            let matched = self.for_listener(dataplane, &name, &proxy.tags);
+            Some(matched.filter(|policy| !policy.is_route()))
+        });
+        matched.unwrap_or_default()
+    }
+
     /// Returns the policies of a builtin gateway's listener that has these merged tags.
     pub(super) fn for_listener(
         &self,
         dataplane: &Resource,
-        gateway: &Resource,
+        gateway_name: &str,
         tags: &Tags,
     ) -> MatchedPolicies {
         let proxy = ProxyAttributes {
             identity: &ResourceIdentity::of(dataplane),
             zone: self.zone_of(dataplane),
-            role: ProxyRole::BuiltinGateway(gateway.display_name()),
+            role: ProxyRole::BuiltinGateway(gateway_name),
         };
         let listener = Attachment {
             proxy,

@@ -75,11 +75,7 @@ pub(super) fn summarize(
 }
 
 fn selects(filter: &Option<String>, name: &str) -> bool {
-    // Zones store a Gateway API object from the global control plane under a longer name.
-    let original = name.strip_suffix("_global").unwrap_or(name);
-    filter
-        .as_deref()
-        .is_none_or(|filter| filter == name || filter == original)
+    filter.as_deref().is_none_or(|filter| filter == name)
 }
 
 fn describe_zone(name: &str, received: Option<&ReceivedTraffic>, now: Timestamp) -> TrafficZone {

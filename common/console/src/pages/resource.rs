@@ -100,7 +100,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
             }
         },
         is_static: view == "references",
-        ..ConsolePage::new(&address.name, address.command("describe"), body)
+        ..ConsolePage::new(address.shown_name(), address.command("describe"), body)
     };
     Ok(below_kind(page, &address))
 }

@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use serde_json::Value;
 use torii_api_types::resources::ResourceList;
+use torii_resource::gateway_api::original_name;
 use torii_resource::http_path::encode_segment;
 use torii_resource::meta::label;
 use torii_resource::{Access, KindEntry, Scope, registry};
@@ -161,7 +162,7 @@ fn table(kind: &str, has_mesh: bool, items: &[Value]) -> Markup {
                 @for item in items {
                     @let [mesh, name, modified] = ["mesh", "name", "modificationTime"].map(|field| item[field].as_str().unwrap_or_default());
                     tr {
-                        th scope="row" { a href=(links::resource(kind, mesh, name)) { (name) } }
+                        th scope="row" { a href=(links::resource(kind, mesh, name)) { (original_name(kind, name)) } }
                         @if has_mesh { td { (mesh) } }
                         td { @match item["labels"][label::ZONE].as_str() {
                             Some(zone) => { "zone " (zone) },

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use torii_gateway_api::{GatewayChange, MeshBackend, ObjectStatuses, ResolvedGateway};
-use torii_resource::gateway_api::{self, NamespacedName};
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::meta::label;
 use torii_resource::tags::SERVICE;
 use torii_resource::targetref::{BackendRef, ResourceIdentity, TargetRef};
@@ -127,11 +127,4 @@ fn find_service(
         Some(Arc::from(tags.get(SERVICE)?.as_str()))
     });
     resolved.or_else(|| by_tag(&format!("{}_{}_svc_{}", name.name, name.namespace, port?)))
-}
-
-/// Returns the Gateway that a proxy with these tags may serve. The service tag is the one that the
-/// proxy's token is checked for, so it decides who gets the Gateway's private keys.
-pub(super) fn claimed_gateway(tags: &torii_resource::tags::Tags) -> Option<NamespacedName> {
-    let name = NamespacedName::parse(tags.get(gateway_api::GATEWAY_TAG)?)?;
-    (*tags.get(SERVICE)? == gateway_api::service_name(&name)).then_some(name)
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use torii_gateway_api::ResolvedGateway;
 use torii_proto::torii::status::v1::{ServedGateway, ServedListener};
-use torii_resource::gateway_api::NamespacedName;
+use torii_resource::gateway_api::{NamespacedName, claimed_gateway};
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::meta::label;
 use torii_resource::policy::AttachmentPoint;
@@ -17,7 +17,6 @@ use torii_resource::targetref::{
     Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity,
 };
 
-use crate::index::gateway_api::claimed_gateway;
 use crate::index::tables::{CrossMeshContext, ReferencedNames, Tables};
 use crate::model::{
     ChangedPolicy, Gateway, GatewayProxy, IndexedRoute, ListenerPolicies, LocalAddresses,
@@ -338,7 +337,7 @@ impl GatewayGroup {
     pub(super) fn served_gateway(&self) -> Option<ServedGateway> {
         if let Some(gateway) = &self.api_gateway {
             return Some(ServedGateway {
-                name: gateway.meta.key.name.clone(),
+                name: gateway.meta.name.resource_name(),
                 listeners: Vec::new(),
             });
         }

@@ -55,7 +55,7 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
 /// keeps the socket when that changes.
 pub(super) fn port_name(input: ApiInput<'_>, listener: &ResolvedListener) -> String {
     let transport = if is_udp(listener) { "UDP" } else { "TCP" };
-    let gateway = &input.gateway.meta.key.name;
+    let gateway = input.gateway.meta.name.resource_name();
     format!("{gateway}:{transport}:{}", listener.port)
 }
 
