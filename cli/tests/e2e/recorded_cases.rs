@@ -3,13 +3,14 @@
 //! format.
 //!
 //! `TORII_TARGETREF_CASES` selects another directory, and `TORII_TARGETREF_CASE` the cases whose
-//! name contains its value.
+//! name contains its value. Without the former, the cases in `recorded_cases/derived` run too. Their
+//! answers follow from Kuma's source code.
 
 mod application;
 mod case;
 mod deployment;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use case::RecordedCase;
 use deployment::CaseDeployment;
@@ -25,6 +26,11 @@ async fn answers_match_kuma() {
     let dir = other.unwrap_or_else(|| own.clone());
     let filter = std::env::var("TORII_TARGETREF_CASE").unwrap_or_default();
     let mut cases = RecordedCase::load_all(&dir);
+    if dir == own {
+        let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let derived = package.join("tests/e2e/recorded_cases/derived");
+        cases.extend(RecordedCase::load_all(&derived));
+    }
     cases.retain(|case| case.name.contains(&filter));
     assert!(!cases.is_empty(), "no cases in {}", dir.display());
 

@@ -274,6 +274,11 @@ fn route_outcome(
         }));
     }
     let destinations = matched.map_or(&target.default_destinations, |rule| &rule.destinations);
+    if destinations.is_empty() {
+        return refused(
+            "the rule for the prefix / has no usable backend, so the sidecar answers 404",
+        );
+    }
     if protocol.is_http() {
         let requests = matched
             .and_then(|rule| rule.traffic.as_ref())

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use torii_api_types::status::ProxyState;
 use torii_local::{Playground, Server, wait_until};
 
@@ -160,9 +160,13 @@ impl CaseDeployment {
     /// Applies documents at the global control plane, except MeshServices, which belong to a zone.
     async fn apply(&self, yaml: &str) -> Result<(), String> {
         let yaml = self.relocate(yaml);
-        let (services, others): (Vec<_>, Vec<_>) = documents(&yaml)
+        let (services, mut others): (Vec<_>, Vec<_>) = documents(&yaml)
             .into_iter()
             .partition(|document| document["type"] == "MeshService");
+        // The recorded mesh has no source/destination policies. `torii migrate` does the same.
+        for mesh in others.iter_mut().filter(|it| it["type"] == "Mesh") {
+            mesh["skipCreatingInitialPolicies"] = json!(["*"]);
+        }
         if !others.is_empty() {
             let others: Vec<_> = others.iter().map(Value::to_string).collect();
             let applied = self.playground.apply(&others.join("\n---\n")).await;

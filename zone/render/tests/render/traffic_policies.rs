@@ -403,6 +403,18 @@ const WEST_ONLY: &str =
     "[{from: {zones: [south]}, to: {type: Any}}, {to: {type: Only, zones: [west]}}]";
 
 #[test]
+fn affinity_tag_that_proxy_lacks_is_reported() {
+    let is_reported = |policy: &str| {
+        let notes = sidecar(MESH, &[policy]).notes;
+        notes
+            .iter()
+            .any(|note| note.field.ends_with("affinityTags"))
+    };
+    let by_node = strategy("Random", "[]");
+    assert!(is_reported(&by_node.replace("node", "rack")) && !is_reported(&by_node));
+}
+
+#[test]
 fn endpoints_are_ordered_by_affinity_and_failover() {
     let found = |policy: &str| localities(&sidecar(MESH, &[policy]), "api");
     let local = [

@@ -39,6 +39,15 @@ impl From<&HttpRouteMatch> for Rank {
     }
 }
 
+/// Returns whether the only condition is the prefix `/`.
+pub(super) fn matches_all(criteria: &HttpRouteMatch) -> bool {
+    let path = criteria.path.as_ref();
+    path.is_some_and(|path| path.r#type == HttpRoutePathType::PathPrefix && path.value == "/")
+        && criteria.method.is_none()
+        && criteria.headers.is_empty()
+        && criteria.query_params.is_empty()
+}
+
 /// Returns one or two outbound rules for each match, each with its rank.
 pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, OutboundRule)> {
     let filters = &merged.filters;
@@ -90,10 +99,13 @@ fn paths(
             };
             (Some(full.clone()), Some(full))
         }
-        Some(PathRewrite::Prefix(prefix)) => (
-            Some(OutboundPathRewrite::Prefix(or_root(prefix))),
-            Some(OutboundPathRewrite::Prefix(format!("{prefix}/"))),
-        ),
+        Some(PathRewrite::Prefix(prefix)) => {
+            let below = format!("{}/", prefix.trim_end_matches('/'));
+            (
+                Some(OutboundPathRewrite::Prefix(or_root(prefix))),
+                Some(OutboundPathRewrite::Prefix(below)),
+            )
+        }
     };
     match path {
         PathMatch::Exact(path) => vec![(StringMatch::Exact(path.clone()), exact)],

@@ -113,7 +113,7 @@ impl<'a> OutboundRoutes<'a, '_> {
             }
         }
         let mut target = OutboundTarget::direct(self.outbound);
-        let mut rules = Vec::new();
+        let (mut rules, mut has_default) = (Vec::new(), true);
         for key in keys {
             let Some(merged) = MergedRule::new(&origins[&key], self.upstreams) else {
                 continue;
@@ -130,6 +130,8 @@ impl<'a> OutboundRoutes<'a, '_> {
                 if all.all(|backend| backend.selects_nothing) {
                     destinations.clone_from(&target.default_destinations);
                 } else if destinations.is_empty() {
+                    // The route directs these requests away from the called service.
+                    has_default &= !merged.matches().iter().any(route_rule::matches_all);
                     continue;
                 }
             }
@@ -143,6 +145,9 @@ impl<'a> OutboundRoutes<'a, '_> {
                 };
                 (rank, rule)
             }));
+        }
+        if !has_default {
+            target.default_destinations.clear();
         }
         rules.sort_by_key(|(rank, _)| *rank);
         target.rules = rules.into_iter().map(|(_, rule)| rule).collect();

@@ -31,7 +31,7 @@ pub struct OutboundTarget<'a> {
     pub route: Option<&'a ResourceKey>,
     /// HTTP rules in order. The first match wins.
     pub rules: Vec<TargetRule>,
-    /// Destinations of traffic that matches no rule.
+    /// Destinations of traffic that matches no rule. Empty if such requests get 404.
     pub default_destinations: Vec<WeightedDestination>,
     /// Load balancing policy. `None` means round robin.
     pub balancer: Option<Balancer>,

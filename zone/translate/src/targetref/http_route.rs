@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use torii_ir::{self as ir, Action, Diagnostics, RedirectPort, RedirectStatus, TieBreak};
+use torii_ir::{
+    self as ir, Action, Diagnostics, PathRewrite, RedirectPort, RedirectStatus, TieBreak,
+};
 use torii_resource::kinds::mesh_http_route::HttpRouteRedirect;
 
 use crate::kuma::backend::{ClusterRef, merge};
@@ -67,6 +69,11 @@ pub(crate) fn translate<'a>(
         response: filters.response.clone(),
         action,
     });
+    // As in Kuma, only sidecars keep the final slash when the path equals the prefix.
+    let rewrite = filters.path.clone().map(|rewrite| match rewrite {
+        PathRewrite::Prefix(prefix) => PathRewrite::Prefix(prefix.trim_end_matches('/').to_owned()),
+        full @ PathRewrite::Full(_) => full,
+    });
     let matches = merged.matches().iter().enumerate();
     let routes = matches.map(|(index, criteria)| {
         let source = origin.match_source(index);
@@ -83,7 +90,7 @@ pub(crate) fn translate<'a>(
                 item: origin.item,
             },
             matcher: criteria.into(),
-            rewrite: filters.path.clone(),
+            rewrite: rewrite.clone(),
             rule: rule.clone(),
         }
     });

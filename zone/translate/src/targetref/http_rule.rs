@@ -104,7 +104,7 @@ pub(crate) struct RuleFilters {
     pub(crate) request: HeaderEdits,
     pub(crate) response: HeaderEdits,
     pub(crate) host: Option<HostRewrite>,
-    /// That of the redirect, if there is one.
+    /// That of the redirect, if there is one. A prefix may end in a slash.
     pub(crate) path: Option<PathRewrite>,
     pub(crate) redirect: Option<HttpRouteRedirect>,
     pub(crate) mirrors: Vec<(RouteBackend, Percentage)>,
@@ -202,7 +202,7 @@ fn path_rewrite(spec: &HttpRoutePathRewrite) -> Option<PathRewrite> {
         (HttpRoutePathRewriteType::ReplaceFullPath, "") => PathRewrite::Full("/".to_owned()),
         (HttpRoutePathRewriteType::ReplaceFullPath, path) => PathRewrite::Full(path.to_owned()),
         (HttpRoutePathRewriteType::ReplacePrefixMatch, prefix) => {
-            PathRewrite::Prefix(prefix.trim_end_matches('/').to_owned())
+            PathRewrite::Prefix(prefix.to_owned())
         }
     })
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_ir::{self as ir, Balancer, NoEndpointsReason};
+use torii_ir::{self as ir, Balancer, DiagnosticLocation, Diagnostics, NoEndpointsReason};
 use torii_mesh::{OutboundView, UpstreamView};
 use torii_resource::kinds::MeshLoadBalancingStrategy;
 use torii_resource::kinds::mesh_load_balancing_strategy::{
@@ -67,6 +67,7 @@ pub(crate) fn apply_localities(
     view: &UpstreamView,
     destination: &Tags,
     source: PolicySource<'_>,
+    report: &mut Diagnostics,
 ) {
     let Some(merged) = source
         .matched()
@@ -74,13 +75,17 @@ pub(crate) fn apply_localities(
     else {
         return;
     };
+    let proxy = source.proxy_tags();
     apply(
         &merged,
         endpoints,
         view,
-        &source.proxy_tags(),
+        &proxy,
         view.mesh.uses_zone_egress(),
     );
+    if !matches!(source, PolicySource::Egress(_)) {
+        report_missing_tags(&merged, &proxy, report);
+    }
     let balancer = match &merged.conf.load_balancer {
         Some(choice) => load_balancer::balancer(choice),
         None => source.balancer().cloned(),
@@ -92,6 +97,28 @@ pub(crate) fn apply_localities(
             Some(Balancer::RingHash { .. } | Balancer::Maglev { .. })
         );
         localities.weighs_zones = is_hashing && has_affinity(&merged.conf);
+    }
+}
+
+/// Warns about the affinity tags that a proxy does not have. Kuma would look at its labels next.
+fn report_missing_tags(merged: &MergedStrategy<'_>, proxy: &[&Tags], report: &mut Diagnostics) {
+    let local = groups(&merged.conf).and_then(|locality| locality.local_zone.as_ref());
+    for key in local
+        .iter()
+        .flat_map(|local| &local.affinity_tags)
+        .map(|tag| &tag.key)
+    {
+        if proxy.iter().all(|tags| !tags.contains_key(key)) {
+            let origin = merged.origin("localityAwareness.localZone.affinityTags");
+            let location = DiagnosticLocation {
+                xds_name: "all clusters",
+                resource: &origin.policy.key,
+            };
+            let reason = format!(
+                "'{key}' has no effect on a proxy without that tag, even if its Dataplane has such a label: add the tag"
+            );
+            report.note(location, origin.field, reason);
+        }
     }
 }
 

@@ -73,7 +73,7 @@ pub fn endpoints(
     report: &mut Diagnostics,
 ) -> ir::Endpoints {
     let mut endpoints = resolve::endpoints(view, cluster, kind, report);
-    traffic::apply_localities(&mut endpoints, view, cluster.1, source);
+    traffic::apply_localities(&mut endpoints, view, cluster.1, source, report);
     endpoints
 }
 

@@ -90,8 +90,8 @@ fn filters(settings: &OutboundSettings<'_>) -> Vec<HttpFilter> {
     stats.into_iter().chain(limit).chain([router]).collect()
 }
 
-/// Builds one route per rule, followed by a catch-all route. The proxy overwrites any tags header
-/// from the application with its own tags.
+/// Builds one route per rule, followed by a catch-all route for the default destinations. The proxy
+/// overwrites any tags header from the application with its own tags.
 fn routes(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
@@ -102,7 +102,7 @@ fn routes(
         name: access_log::required_route_name(&settings.logs, index),
         ..rule_route(rule, settings)
     });
-    let catch_all = Route {
+    let catch_all = (!target.default_destinations.is_empty()).then(|| Route {
         r#match: Some(match_all()),
         action: Some(Action::Route(route_action(
             &target.default_destinations,
@@ -110,8 +110,8 @@ fn routes(
             settings,
         ))),
         ..Route::default()
-    };
-    let mut routes: Vec<_> = rules.chain([catch_all]).collect();
+    });
+    let mut routes: Vec<_> = rules.chain(catch_all).collect();
     for route in &mut routes {
         let limit = settings.limit.as_ref().map(rate_limit::config);
         let limit = limit.map(|limit| (rate_limit::FILTER.to_owned(), wire::any(&limit)));
