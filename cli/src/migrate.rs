@@ -5,6 +5,7 @@ pub(crate) mod compare;
 mod credentials;
 mod differences;
 mod imported;
+pub(crate) mod losses;
 mod missing;
 mod ownership;
 pub(crate) mod plan;

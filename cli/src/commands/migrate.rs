@@ -1,6 +1,6 @@
 //! `torii migrate`.
 
-mod kuma_api;
+pub(super) mod kuma_api;
 mod verify;
 
 use std::path::PathBuf;
@@ -10,7 +10,6 @@ use reqwest::Url;
 use serde::Serialize;
 use torii_client::context::ConnectionFlags;
 use torii_client::{BatchResponse, ClientError, RestClient};
-use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::{Access, Mode, ResourceKey, registry};
 
 use super::{connect, manifests};
@@ -47,17 +46,8 @@ pub(crate) struct Migrate {
     #[command(subcommand)]
     command: Option<MigrateSubcommand>,
 
-    /// URL of Kuma's REST API, e.g. http://localhost:5681. Kuma is only read
-    #[arg(long, value_name = "URL")]
-    from: Option<Url>,
-
-    /// File with the token of a Kuma admin, which is needed to read secrets from another host
-    #[arg(long, value_name = "FILE", requires = "from")]
-    from_token_file: Option<PathBuf>,
-
-    /// Certificate of Kuma's REST API or of its CA (PEM) [default: the system's CAs]
-    #[arg(long, value_name = "FILE", requires = "from")]
-    from_ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    kuma: kuma_api::KumaApiFlags,
 
     /// Output of `kumactl export` or `kubectl get -o yaml`, a directory of such files, or - for
     /// standard input (repeatable)
@@ -88,10 +78,6 @@ pub(crate) struct Migrate {
     /// When importing into a zone: also import Dataplanes, for proxies that do not register themselves
     #[arg(long)]
     include_dataplanes: bool,
-
-    /// Kubernetes namespace of Kuma's control plane
-    #[arg(long, value_name = "NAMESPACE", default_value = SYSTEM_NAMESPACE)]
-    system_namespace: String,
 
     /// Output format. JSON and YAML list every name
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
@@ -160,13 +146,9 @@ impl Migrate {
     }
 
     async fn read_source(&self) -> Result<Vec<KumaDocument>, Failure> {
-        let documents = match &self.from {
-            Some(url) => {
-                let (ca, token) = (&self.from_ca_file, &self.from_token_file);
-                let api = kuma_api::KumaApi::new(url, ca.as_deref(), token.as_deref())?;
-                api.read_all(&self.system_namespace).await?
-            }
-            None => read_exports(&self.files, &self.system_namespace)?,
+        let documents = match self.kuma.read().await? {
+            Some(documents) => documents,
+            None => read_exports(&self.files, &self.kuma.system_namespace)?,
         };
         if documents.is_empty() {
             let message = "no resources found; check that the export succeeded";
@@ -191,9 +173,9 @@ impl Migrate {
             mode,
             kuma_zone: self.zone.clone(),
             meshes: self.meshes.clone(),
-            system_namespace: self.system_namespace.clone(),
+            system_namespace: self.kuma.system_namespace.clone(),
             include_dataplanes: self.include_dataplanes,
-            is_export: self.from.is_none(),
+            is_export: !self.files.is_empty(),
         })
     }
 
@@ -231,7 +213,11 @@ fn read_exports(files: &[PathBuf], system_namespace: &str) -> Result<Vec<KumaDoc
     Ok(documents)
 }
 
-async fn list_stored(client: &RestClient, mode: &Mode) -> Result<StoredResources, Failure> {
+/// Returns the resources of all kinds that can be written at the control plane.
+pub(super) async fn list_stored(
+    client: &RestClient,
+    mode: &Mode,
+) -> Result<StoredResources, Failure> {
     let mut stored = StoredResources::new();
     for kind in registry::kuma_kinds().map(|kind| &kind.descriptor) {
         if kind.access == Access::Internal || !kind.sync.writable_in(mode) {

@@ -8,7 +8,7 @@ use torii_auth::keys::KeySecretRole;
 use torii_resource::{ResourceKey, secret_refs};
 
 use super::imported::ImportedResource;
-use super::plan::StoredResources;
+use super::plan::{ACCESS_KINDS, StoredResources};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
 use super::{items, text};
@@ -60,20 +60,7 @@ pub(super) fn report_omissions(
         let is_policy = (fields.iter()).any(|field| document.spec().get(field).is_some());
         is_policy || document.kind() == "MeshGateway"
     });
-    if documents.iter().all(KumaDocument::lacks_labels) {
-        let detail = "the input has no labels, such as kuma.io/effect: shadow. A Universal Kuma exports them only with --format universal";
-        // A shadow permission would take effect without its label.
-        let status = match documents
-            .iter()
-            .any(|one| one.kind() == "MeshTrafficPermission")
-        {
-            true => MigrationStatus::Missing,
-            false => MigrationStatus::Warning,
-        };
-        for mesh in resources.iter().filter(|mesh| mesh.kind() == "Mesh") {
-            report.add(status, mesh.key(), detail);
-        }
-    }
+    report_lost_labels(documents, resources, report);
     let mut add = |key: ResourceKey, effect: &str| {
         let detail = format!("{effect}; {ADVICE}");
         report.add(MigrationStatus::Missing, &key, detail);
@@ -107,6 +94,29 @@ pub(super) fn report_omissions(
                     }
                 }
             }
+        }
+    }
+}
+
+/// Reports the policies and services whose labels the export has dropped. A shadow policy takes
+/// effect without its label.
+fn report_lost_labels(
+    documents: &[KumaDocument],
+    resources: &[ImportedResource],
+    report: &mut MigrationReport,
+) {
+    let unlabeled = documents.iter().filter(|document| document.lacks_labels());
+    let unlabeled: BTreeSet<_> = unlabeled.map(|document| &document.key).collect();
+    for resource in resources {
+        let key = resource.key();
+        let is_json = resource.parsed.kind.descriptor.is_json();
+        if is_json && !key.mesh.is_empty() && unlabeled.contains(key) {
+            let status = match ACCESS_KINDS.contains(&resource.kind()) {
+                true => MigrationStatus::Missing,
+                false => MigrationStatus::Warning,
+            };
+            let detail = "the input lacks its labels, such as kuma.io/effect: shadow; a Universal Kuma exports them only with --format universal";
+            report.add(status, key, detail);
         }
     }
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use similar::TextDiff;
 use torii_client::BatchResponse;
 use torii_resource::defaults::default_policies;
 use torii_resource::format::Strictness;
@@ -18,7 +19,7 @@ use super::source::KumaDocument;
 use super::{credentials, differences, missing, ownership};
 
 /// Kinds whose absence can let requests through.
-const ACCESS_KINDS: [&str; 4] = [
+pub(super) const ACCESS_KINDS: [&str; 4] = [
     "MeshPassthrough",
     "MeshTLS",
     "MeshTrafficPermission",
@@ -101,10 +102,7 @@ impl<'a> ImportPlan<'a> {
     fn add(&mut self, document: &KumaDocument) -> Result<(), String> {
         let (key, mode) = (&document.key, &self.options.mode);
         if registry::by_name(document.kind()).is_none() {
-            let similar = registry::similar_to(document.kind()).map(|kind| kind.descriptor.name);
-            if let Some(name) =
-                similar.filter(|name| name.len().abs_diff(document.kind().len()) == 1)
-            {
+            if let Some(name) = intended_kind(document.kind()) {
                 return Err(format!("unknown kind, did you mean {name}?"));
             }
             return self.archive(document, "unknown kind, which has no effect");
@@ -256,4 +254,13 @@ impl<'a> ImportPlan<'a> {
             self.report.add(status, key, detail);
         }
     }
+}
+
+/// Returns the kind that `name` is a misspelling of. A new kind that only resembles a known one, as
+/// MeshUDPRoute does MeshTCPRoute, is none.
+fn intended_kind(name: &str) -> Option<&'static str> {
+    const MIN_SIMILARITY: f32 = 0.85;
+    let kind = registry::similar_to(name)?.descriptor.name;
+    let (typed, intended) = (name.to_lowercase(), kind.to_lowercase());
+    (TextDiff::from_chars(&typed, &intended).ratio() >= MIN_SIMILARITY).then_some(kind)
 }

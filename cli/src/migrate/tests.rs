@@ -9,7 +9,7 @@ use super::compare::{GatewayAnswer, compare};
 use super::imported::{secret, secret_data};
 use super::plan::{ImportOptions, ImportPlan, StoredResources};
 use super::source::parse_export;
-use super::{access_log, items, requests, text};
+use super::{access_log, items, losses, requests, text};
 
 const MESH: &str = "{type: Mesh, name: default}";
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
@@ -77,6 +77,13 @@ fn timeout(name: &str, labels: &str) -> String {
     )
 }
 
+fn permission(name: &str, client: &str, action: &str) -> String {
+    format!(
+        "{{type: MeshTrafficPermission, mesh: default, name: {name}, \
+         spec: {{from: [{{targetRef: {client}, default: {{action: {action}}}}}]}}}}"
+    )
+}
+
 #[test]
 fn single_zone_resources_move_to_global_without_zone_labels() {
     let labels = "kuma.io/origin: zone, kuma.io/zone: default, kuma.io/env: universal, team: a";
@@ -136,6 +143,104 @@ fn copy_without_labels_is_not_made_global() {
     let imported = import(&[&object("own-fc945x4f4v6728xw"), &object("shared")]);
     assert_eq!(imported.names(), ["shared"]);
     imported.assert_row("Skipped MeshTimeout default/own", "--format universal");
+}
+
+#[test]
+fn shadow_permission_does_not_take_effect() {
+    let shadow = permission("trial", "{kind: Mesh}", "Allow");
+    let labeled = shadow.replace("spec:", "labels: {kuma.io/effect: shadow}, spec:");
+    let labels = json!({"kuma.io/effect": "shadow"});
+    assert_eq!(import(&[MESH, &labeled]).find("trial")["labels"], labels);
+
+    // As a Universal Kuma exports it with --format kubernetes, beside documents of other forms.
+    let unlabeled = shadow.replace(
+        "type: MeshTrafficPermission, mesh: default, name: trial",
+        "apiVersion: kuma.io/v1alpha1, kind: MeshTrafficPermission, metadata: {name: trial, \
+         namespace: kuma-system, creationTimestamp: '2026-01-01T00:00:00Z', labels: {kuma.io/mesh: default}}",
+    );
+    let row = "Missing MeshTrafficPermission default/trial";
+    import(&[MESH, &unlabeled]).assert_row(row, "--format universal");
+}
+
+#[test]
+fn denial_by_labels_is_invalid() {
+    let client = "{kind: MeshService, labels: {app: batch}}";
+    let imported = import(&[
+        &permission("deny", client, "Deny"),
+        &permission("allow", client, "Allow"),
+    ]);
+    assert_eq!(imported.names(), ["allow"]);
+    let row = "Invalid MeshTrafficPermission default/deny";
+    imported.assert_row(row, "spec.from[0].targetRef.labels: would deny no client");
+    imported.assert_row("Warning MeshTrafficPermission", "matches no client");
+}
+
+#[test]
+fn computed_server_names_are_not_unknown_fields() {
+    let imported = import(&[
+        "{type: MeshMultiZoneService, mesh: default, name: shop, snis: [{port: 80, sni: sni.mzsvc.default.shop.80}], \
+         spec: {selector: {meshService: {matchLabels: {a: b}}}, ports: [{port: 80}]}}",
+    ]);
+    assert_eq!(imported.names(), ["shop"]);
+    assert!(!imported.has("Unknown", ""), "{:?}", imported.rows);
+}
+
+#[test]
+fn misspelled_kind_is_invalid_and_similar_new_kind_is_kept() {
+    let import_as = |kind: &str| {
+        let deny = permission("p", "{kind: Mesh}", "Deny");
+        import(&[&deny.replace("MeshTrafficPermission", kind)])
+    };
+    for kind in [
+        "MeshTrafficPermision",
+        "MeshTrafficPermissoin",
+        "MeshTrafficPermissian",
+        "meshtrafficpermission",
+    ] {
+        let row = format!("Invalid {kind}");
+        import_as(kind).assert_row(&row, "did you mean MeshTrafficPermission?");
+    }
+    for kind in ["MeshUDPRoute", "MeshGRPCRoute"] {
+        import_as(kind).assert_row(&format!("Unknown {kind}"), "unknown kind");
+    }
+}
+
+#[test]
+fn exact_spiffe_id_is_reported_because_it_can_widen_access() {
+    let mesh = "{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
+    let exact = "{type: MeshTrafficPermission, mesh: default, name: p, spec: {rules: \
+        [{default: {allow: [{spiffeID: {type: Exact, value: 'spiffe://default/web'}}]}}]}}";
+    let differs = |policy: &str| import(&[mesh, policy]).has("Differs", "Exact spiffeID");
+    assert!(differs(exact) && !differs(&exact.replace("Exact", "Prefix")));
+}
+
+#[test]
+fn losses_are_what_only_one_product_has_and_what_differs() {
+    let parse = |documents: &[&str]| parse_export("", &documents.join("\n---\n"), "").unwrap();
+    let [allow, deny, more] = [("allow", "Allow"), ("deny", "Deny"), ("more", "Allow")]
+        .map(|(name, action)| permission(name, "{kind: Mesh}", action));
+    let of_zone = timeout("own", "kuma.io/origin: zone, kuma.io/zone: east");
+    let zone = "{type: Zone, name: east}";
+    let kuma = parse(&[zone, MESH, GATEWAY, &allow, &deny, &of_zone]);
+    let losses = |torii: &[&str]| {
+        let stored = parse(torii).into_iter().map(|it| (it.key, it.value));
+        let changes = losses::find(&kuma, &stored.collect(), "").into_iter();
+        Vec::from_iter(changes.map(|it| format!("{:?} {}", it.effect, it.resource)))
+    };
+    let slow = timeout("slow", "");
+    assert!(losses(&[MESH, GATEWAY, &allow, &deny, &slow]).is_empty());
+    let shadow = deny.replace("spec:", "labels: {kuma.io/effect: shadow}, spec:");
+    for replacement in [&slow, &shadow, &deny.replace("Deny", "Allow")] {
+        assert_eq!(
+            losses(&[MESH, GATEWAY, &allow, replacement]),
+            ["Weakened MeshTrafficPermission default/deny"]
+        );
+    }
+    let expected = [
+        "Removed MeshGateway default/edge",
+        "Weakened MeshTrafficPermission default/more",
+    ];
+    assert_eq!(losses(&[MESH, &allow, &deny, &more]), expected);
 }
 
 #[test]

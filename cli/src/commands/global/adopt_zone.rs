@@ -4,18 +4,26 @@ use clap::Args;
 use torii_api_types::adoption::{AdoptedMesh, AdoptionChange, AdoptionEffect, ZoneAdoption};
 
 use crate::commands::connect;
+use crate::commands::migrate::kuma_api::KumaApiFlags;
+use crate::commands::migrate::list_stored;
 use crate::error::{Exit, Failure};
+use crate::migrate::losses;
 use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
+use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
+use torii_resource::Mode;
 
 const EXAMPLES: &str = "\
 A Kuma zone deletes every gateway and policy that its global control plane does not have. A Kuma zone that already has
 proxies when it first connects is therefore held: it keeps its configuration and receives no changes. Review the zone,
 import whatever is missing, and then accept.
 
+The zone reports only its proxies. --from compares the resources of its previous global control plane with those of Torii.
+--accept fails without that comparison, or if it finds a difference, unless you pass --force.
+
 Examples:
-  torii global adopt-zone east
-  torii global adopt-zone east --accept";
+  torii global adopt-zone east --from http://localhost:5681
+  torii global adopt-zone east --from http://localhost:5681 --accept";
 
 /// Show what a held Kuma zone would lose, or accept that and start to sync it
 #[derive(Args, Debug)]
@@ -28,6 +36,13 @@ pub(super) struct AdoptZone {
     /// Replace the zone's configuration with that of this global control plane
     #[arg(long)]
     accept: bool,
+
+    /// Accept even if the resources differ from Kuma's, or without --from
+    #[arg(long, requires = "accept")]
+    force: bool,
+
+    #[command(flatten)]
+    kuma: KumaApiFlags,
 
     /// Output format
     #[arg(
@@ -47,24 +62,56 @@ impl AdoptZone {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         let zone = &self.zone;
-        let review = match self.accept {
-            true => client.adopt_zone(zone).await?,
-            false => client.review_zone(zone).await?,
+        let mut review = client.review_zone(zone).await?;
+        let obstacle = match review.held {
+            true => self.compare(&client, &mut review).await?,
+            false => None,
         };
         match self.output {
             OutputFormat::Table if review.held => print(&render(&review))?,
             OutputFormat::Table => {}
             format => print_document(&review, format)?,
         }
-        let note = match (review.held, self.accept) {
-            (false, _) => format!("zone {zone} is not held"),
-            (true, true) => format!("zone {zone} now syncs from this global control plane"),
-            (true, false) => format!(
-                "zone {zone} is held. To go ahead, run `torii global adopt-zone {zone} --accept`"
+        let note = match obstacle {
+            _ if !review.held => format!("zone {zone} is not held"),
+            Some(obstacle) if !self.force => {
+                let message = format!("zone {zone} is still held. {obstacle}");
+                if self.accept {
+                    return Err(Failure::Other(message));
+                }
+                message
+            }
+            _ if self.accept => {
+                client.adopt_zone(zone).await?;
+                format!("zone {zone} now syncs from this global control plane")
+            }
+            _ => format!(
+                "zone {zone} is still held. Torii has all of Kuma's resources; to go ahead, add --accept"
             ),
         };
         error::note(&note, terminal);
         Ok(Exit::Success)
+    }
+
+    /// Adds the differences from Kuma to the review. Returns why accepting needs `--force`, if so.
+    async fn compare(
+        &self,
+        client: &RestClient,
+        review: &mut ZoneAdoption,
+    ) -> Result<Option<&'static str>, Failure> {
+        let Some(documents) = self.kuma.read().await? else {
+            return Ok(Some(
+                "A missing Deny rule or route can go unnoticed: compare with Kuma's global control plane by adding --from URL, or pass --accept --force",
+            ));
+        };
+        let stored = list_stored(client, &Mode::Global).await?;
+        let losses = losses::find(&documents, &stored, &self.kuma.system_namespace);
+        let obstacle = (!losses.is_empty()).then_some(
+            "Torii's resources differ from Kuma's: import them with `torii migrate`, or pass --accept --force if that is intended",
+        );
+        review.changes.extend(losses);
+        review.unknown.clear();
+        Ok(obstacle)
     }
 }
 

@@ -1,8 +1,9 @@
 //! Reads all resources from the REST API of a running Kuma 2.x.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::Args;
 use reqwest::{Client, StatusCode, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -10,6 +11,7 @@ use serde_json::Value;
 use torii_api_types::resources::ResourceList;
 use torii_client::context::RedactedString;
 use torii_client::root_cause;
+use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::http_path::encode_segment;
 use torii_resource::{Access, Scope, registry};
 use torii_runtime::settings::is_loopback;
@@ -22,9 +24,41 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The largest page that Kuma serves.
 const PAGE_SIZE: usize = 1_000;
 
+/// Selects a running Kuma.
+#[derive(Args, Debug)]
+pub(crate) struct KumaApiFlags {
+    /// URL of Kuma's REST API, e.g. http://localhost:5681. Kuma is only read
+    #[arg(long, value_name = "URL")]
+    from: Option<Url>,
+
+    /// File with the token of a Kuma admin, which is needed to read secrets from another host
+    #[arg(long, value_name = "FILE", requires = "from")]
+    from_token_file: Option<PathBuf>,
+
+    /// Certificate of Kuma's REST API or of its CA (PEM) [default: the system's CAs]
+    #[arg(long, value_name = "FILE", requires = "from")]
+    from_ca_file: Option<PathBuf>,
+
+    /// Kubernetes namespace of Kuma's control plane
+    #[arg(long, value_name = "NAMESPACE", default_value = SYSTEM_NAMESPACE)]
+    pub(crate) system_namespace: String,
+}
+
+impl KumaApiFlags {
+    /// Reads all resources, or returns `None` without `--from`.
+    pub(crate) async fn read(&self) -> Result<Option<Vec<KumaDocument>>, Failure> {
+        let Some(url) = &self.from else {
+            return Ok(None);
+        };
+        let (ca, token) = (&self.from_ca_file, &self.from_token_file);
+        let api = KumaApi::new(url, ca.as_deref(), token.as_deref())?;
+        api.read_all(&self.system_namespace).await.map(Some)
+    }
+}
+
 /// A client that only reads.
 #[derive(Debug)]
-pub(super) struct KumaApi {
+struct KumaApi {
     client: Client,
     /// Without a trailing slash.
     base: String,
@@ -45,11 +79,7 @@ struct KindPath {
 }
 
 impl KumaApi {
-    pub(super) fn new(
-        url: &Url,
-        ca_file: Option<&Path>,
-        token_file: Option<&Path>,
-    ) -> Result<Self, Failure> {
+    fn new(url: &Url, ca_file: Option<&Path>, token_file: Option<&Path>) -> Result<Self, Failure> {
         if url.scheme() == "http" && !is_loopback(url.host_str().unwrap_or_default()) {
             return Err(Failure::Usage(format!(
                 "invalid URL {url}: private keys would be sent without TLS; use https://, or forward the port to localhost"
@@ -65,10 +95,7 @@ impl KumaApi {
     }
 
     /// Returns the resources of every kind that the control plane has, except insights.
-    pub(super) async fn read_all(
-        &self,
-        system_namespace: &str,
-    ) -> Result<Vec<KumaDocument>, Failure> {
+    async fn read_all(&self, system_namespace: &str) -> Result<Vec<KumaDocument>, Failure> {
         let meshes = self.list("/meshes").await?.ok_or_else(|| {
             Failure::Other(format!(
                 "{}/meshes not found; check that this is Kuma's REST API (port 5681 or 5682)",

@@ -6,7 +6,7 @@ use serde_json::Value;
 use torii_resource::meta::label;
 
 use super::{Subject, find, gateway_matches, has, refers_by_name};
-use crate::migrate::items;
+use crate::migrate::{items, text};
 
 const ROUTES: &[&str] = &["MeshHTTPRoute", "MeshTCPRoute"];
 const HTTP_ROUTE: &[&str] = &["MeshHTTPRoute"];
@@ -109,7 +109,11 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         HTTP_ROUTE,
-        |it| it.spec["targetRef"]["kind"] != "MeshGateway" && has(it.spec, "replacePrefixMatch"),
+        |it| {
+            let lacks_slash = |prefix: &Value| !text(prefix).ends_with('/');
+            it.spec["targetRef"]["kind"] != "MeshGateway"
+                && find(it.spec, "replacePrefixMatch", &lacks_slash)
+        },
         "replacing the prefix /old with /new turns /old/a into /new/a; Kuma's sidecars make it /newa",
     ),
     (
@@ -211,6 +215,26 @@ pub(super) const RULES: &[DifferenceRule] = &[
         &["MeshTLS", "MeshTrafficPermission"],
         |it| !it.mesh.has_mtls,
         "the mesh has no mTLS, so a sidecar that must deny some clients denies all; Kuma ignores the policy",
+    ),
+    (
+        &[
+            "MeshFaultInjection",
+            "MeshRateLimit",
+            "MeshTimeout",
+            "MeshTrafficPermission",
+        ],
+        |it| it.mesh.has_mtls && find(it.spec, "spiffeID", &|id| id["type"] == "Exact"),
+        "an Exact spiffeID matches certificates of the Mesh's mtls backend, and can allow more clients; in Kuma it matches none of them",
+    ),
+    (
+        &["MeshTimeout"],
+        |it| it.selects_gateways() && has(it.spec, "spiffeID"),
+        "matches on spiffeID apply only to sidecars; Kuma also applies them on cross-mesh listeners",
+    ),
+    (
+        &["MeshRateLimit"],
+        |it| it.selects_gateways() && has(it.spec, "requestRate"),
+        "a gateway counts only the requests that it forwards; Kuma also limits redirects",
     ),
     (
         &["MeshFaultInjection", "MeshRateLimit", "MeshTimeout"],

@@ -1,6 +1,15 @@
 //! A recorded Kuma zone that already has proxies when it first connects.
 
-use serde_json::Value;
+use std::convert::Infallible;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
 use torii_local::{Playground, wait_until};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 
@@ -10,6 +19,33 @@ use crate::kuma_fixtures::load_fixture;
 use crate::kuma_zone::FakeKumaZone;
 use crate::recorded::{message, messages};
 use crate::{DEADLINE, without_envoy};
+
+/// Serves the lists of a Kuma whose mesh has one Deny, and returns its URL.
+async fn start_kuma_api() -> String {
+    let service = service_fn(|request: Request<Incoming>| async move {
+        let from = json!([{"targetRef": {"kind": "Mesh"}, "default": {"action": "Deny"}}]);
+        let (status, item) = match request.uri().path() {
+            "/meshes" => (200, json!({"type": "Mesh", "name": "default"})),
+            "/meshes/default/meshtrafficpermissions" => (
+                200,
+                json!({"type": "MeshTrafficPermission", "mesh": "default", "name": "deny", "spec": {"from": from}}),
+            ),
+            _ => (404, Value::Null),
+        };
+        let list = json!({"total": 1, "items": [item], "next": null});
+        let body = Full::new(Bytes::from(list.to_string()));
+        Ok::<_, Infallible>(Response::builder().status(status).body(body).unwrap())
+    });
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let server = hyper::server::conn::http1::Builder::new();
+            tokio::spawn(server.serve_connection(TokioIo::new(stream), service));
+        }
+    });
+    url
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_with_proxies_is_held_across_restart_until_adopted() {
@@ -56,7 +92,18 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     let failure = torii(&apply, "{type: Timeout, name: late, sources: [{match: {kuma.io/service: a}}], destinations: [{match: {kuma.io/service: b}}], conf: {connectTimeout: 1s}}").await.unwrap_err();
     assert!(failure.contains("adopt-zone east"), "{failure}");
 
-    let accept = ["global", "adopt-zone", ZONE, "--accept", "-o", "json"];
+    let from = format!("--from={}", start_kuma_api().await);
+    let accept = ["global", "adopt-zone", ZONE, "--accept", &from, "-ojson"];
+    let failure = torii(&accept[..4], "").await.unwrap_err();
+    assert!(failure.contains("--from URL"), "{failure}");
+    let failure = torii(&accept, "").await.unwrap_err();
+    assert!(failure.contains("differ from Kuma's"), "{failure}");
+    let review = torii(&["global", "adopt-zone", ZONE, &from], "").await;
+    let review = review.unwrap();
+    assert!(review.contains("default/deny: it is in Kuma"), "{review}");
+
+    let import = ["migrate", &from, "--allow-missing"];
+    torii(&import, "").await.unwrap();
     let accepted: Value = serde_json::from_str(&torii(&accept, "").await.unwrap()).unwrap();
     assert_eq!(accepted["held"], true);
     let timeouts = subscriber.next_of_kind("Timeout").await.resources;
