@@ -128,7 +128,7 @@ impl GatewayListeners {
         let mut sets: Vec<_> = keys
             .filter_map(|key| objects.listener_sets.get(key))
             .collect();
-        sets.sort_by_key(|set| set.meta.precedence());
+        sets.sort_by_cached_key(|set| set.meta.precedence());
         let allowed = gateway.spec.spec.allowed_listeners.as_ref();
         let allowed = (allowed.and_then(|all| all.namespaces.as_ref()), "None");
         for set in sets {

@@ -15,6 +15,10 @@ use crate::model::{ClientValidation, ListenerProtocol, ResolvedListener, RouteKi
 use crate::objects::{ApiObject, MeshedGateway};
 use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs};
 
+/// The TCP port on which the pods of a Gateway answer probes. It is reserved in every zone, so that a
+/// Gateway has the same listeners in all of them.
+const PROBE_PORT: u32 = 9902;
+
 /// What decides whether a route attaches to a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AttachmentRules {
@@ -97,6 +101,12 @@ impl CheckedListener {
                 if protocol == ListenerProtocol::Https {
                     resolved.client_validation = listener.client_validation(gateway, reader);
                 }
+                if spec.port == PROBE_PORT && protocol != ListenerProtocol::Udp {
+                    let message = format!(
+                        "{field}.port: TCP port {PROBE_PORT} is reserved for the probes of the proxies: use another port"
+                    );
+                    listener.rejection = Some(ApiFailure::new("PortUnavailable", message));
+                }
                 listener.add_kinds(protocol, spec, &field);
                 listener.resolved = Some(resolved);
             }
@@ -108,6 +118,7 @@ impl CheckedListener {
         let supported: &[RouteKind] = match protocol {
             ListenerProtocol::Http | ListenerProtocol::Https => &[RouteKind::Http, RouteKind::Grpc],
             ListenerProtocol::TlsPassthrough | ListenerProtocol::TlsTerminate => &[RouteKind::Tls],
+            ListenerProtocol::TlsClosed => &[],
             ListenerProtocol::Tcp => &[RouteKind::Tcp],
             ListenerProtocol::Udp => &[RouteKind::Udp],
         };
@@ -302,7 +313,8 @@ fn socket(listener: &ResolvedListener) -> (Socket, &'static str) {
         ListenerProtocol::Http => "HTTP",
         ListenerProtocol::Https
         | ListenerProtocol::TlsPassthrough
-        | ListenerProtocol::TlsTerminate => "TLS",
+        | ListenerProtocol::TlsTerminate
+        | ListenerProtocol::TlsClosed => "TLS",
         ListenerProtocol::Tcp => "TCP",
         ListenerProtocol::Udp => "UDP",
     };
@@ -361,6 +373,32 @@ impl PortClaims {
                     .or_insert_with(|| (protocol, BTreeSet::new()));
                 hostnames.insert(hostname);
             }
+        }
+    }
+}
+
+/// Adds a [closed](ListenerProtocol::TlsClosed) listener for each hostname of `all` that is missing
+/// from a TLS port of `served`.
+pub(crate) fn add_closed<'a>(
+    served: &mut Vec<ResolvedListener>,
+    all: impl Iterator<Item = &'a CheckedListener>,
+) {
+    let unserved = all.filter(|listener| listener.served().is_none());
+    let unserved = unserved.filter_map(|listener| listener.resolved.as_ref());
+    let mut ports: BTreeMap<u32, BTreeSet<Arc<str>>> = BTreeMap::new();
+    for listener in served.iter().filter(|own| own.protocol.is_tls()) {
+        let hostnames = ports.entry(listener.port).or_default();
+        hostnames.insert(listener.hostname.clone());
+    }
+    for listener in unserved.filter(|own| own.protocol.is_tls()) {
+        let hostnames = ports.get_mut(&listener.port);
+        if hostnames.is_some_and(|all| all.insert(listener.hostname.clone())) {
+            served.push(ResolvedListener {
+                protocol: ListenerProtocol::TlsClosed,
+                certificates: Vec::new(),
+                client_validation: None,
+                ..listener.clone()
+            });
         }
     }
 }

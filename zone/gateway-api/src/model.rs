@@ -20,8 +20,8 @@ pub struct ResolvedGateway {
     pub meta: SourceMeta,
     /// The mesh of its proxies.
     pub mesh: Arc<str>,
-    /// The listeners that can be served: the Gateway's own, then those of its ListenerSets. No two
-    /// conflict.
+    /// The listeners that can be served: the Gateway's own, then those of its ListenerSets, then the
+    /// [closed](ListenerProtocol::TlsClosed) ones. No two conflict.
     pub listeners: Vec<ResolvedListener>,
     /// The certificate to present to backends that a BackendTLSPolicy applies to.
     pub client_certificate: Option<Arc<ResolvedCertificate>>,
@@ -65,10 +65,20 @@ pub enum ListenerProtocol {
     TlsPassthrough,
     /// TLS that is terminated. The backend gets the decrypted bytes.
     TlsTerminate,
+    /// An HTTPS or TLS listener that cannot be served, on a port where others are. It has no routes,
+    /// and keeps its hostname from reaching a less specific listener.
+    TlsClosed,
     /// Opaque bytes.
     Tcp,
     /// Datagrams.
     Udp,
+}
+
+impl ListenerProtocol {
+    /// Returns whether the server name (SNI) selects the listener.
+    pub const fn is_tls(self) -> bool {
+        !matches!(self, Self::Http | Self::Tcp | Self::Udp)
+    }
 }
 
 /// A certificate from a Secret.
@@ -124,7 +134,8 @@ impl RouteKind {
     }
 }
 
-/// A route of any kind. It is the same for all listeners that it attaches to.
+/// A route of any kind. It is the same for all listeners that it attaches to, except that the
+/// [`BackendUse`] of a TLSRoute depends on the listener's mode.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ResolvedRoute {
     /// The route's resource.
@@ -144,8 +155,8 @@ pub struct ResolvedRoute {
 
 impl ResolvedRoute {
     /// Returns the key that breaks ties between routes. The smallest wins.
-    pub fn precedence(&self) -> (i64, &NamespacedName, &ResourceRef) {
-        (self.created, &self.name, &self.resource)
+    pub fn precedence(&self) -> (i64, String, &ResourceRef) {
+        (self.created, self.name.to_string(), &self.resource)
     }
 
     /// Returns the hostnames that the route serves on a listener with this hostname. Each comes

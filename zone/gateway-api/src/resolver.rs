@@ -4,6 +4,7 @@
 //! later ones must recompute, so its cost is proportional to the change and to the number of
 //! listeners of the affected Gateways.
 
+mod rivals;
 mod routes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use crate::backend::{MeshLookups, MeshServiceLookup, resolve_service};
 use crate::backend_tls::{CheckedTlsPolicy, TlsPolicyTable};
 use crate::dependencies::{InputIndex, ResolverInput};
 use crate::gateway::GatewayListeners;
+use crate::listener::add_closed;
 use crate::model::{
     BackendUse, ResolvedGateway, ResolvedListener, ResolvedRoute, ResolvedService, ServicePortUse,
 };
@@ -28,6 +30,7 @@ use crate::objects::ApiObjects;
 use crate::reference::ObjectReader;
 use crate::route::{ListenerKey, RouteParents};
 
+use rivals::RivalIndex;
 use routes::AttachedRoute;
 
 /// A Gateway that was added, changed or removed.
@@ -67,8 +70,7 @@ pub struct GatewayResolver {
     gateways: BTreeMap<NamespacedName, GatewayListeners>,
     parents: RouteParents,
     routes: BTreeMap<ResourceKey, AttachedRoute>,
-    /// HTTPRoutes and GRPCRoutes by whether they are the latter, and by each hostname that they list.
-    by_hostname: BTreeMap<(bool, Arc<str>), BTreeSet<ResourceKey>>,
+    rivals: RivalIndex,
     listener_routes: BTreeMap<ListenerKey, ListenerRoutes>,
     backends: BTreeMap<NamespacedName, GatewayBackends>,
     /// The number of routes of each Gateway that use a port, by Service.
@@ -347,6 +349,8 @@ impl GatewayResolver {
         let after = gateway
             .filter(|gateway| gateway.is_served())
             .map(|gateway| {
+                let owners = gateway.owners.iter();
+                add_closed(&mut listeners, owners.flat_map(|owner| &owner.listeners));
                 let backends = self.backends.entry(name.clone()).or_default();
                 Arc::new(ResolvedGateway {
                     meta: gateway.gateway.meta.clone(),

@@ -9,6 +9,7 @@ use torii_resource::hostname;
 
 use crate::dependencies::ResolverInput;
 use crate::gateway::RouteParent;
+use crate::listener::AttachmentRules;
 use crate::model::{RouteKind, intersection};
 use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader};
@@ -20,6 +21,8 @@ pub(crate) struct RouteSpec {
     pub(crate) parents: Vec<ParentRef>,
     /// The valid hostnames, or `*` if the route lists none.
     pub(crate) hostnames: Vec<Arc<str>>,
+    /// The indexes of the other hostnames.
+    pub(crate) invalid_hostnames: Vec<usize>,
     pub(crate) rules: RuleSpecs,
 }
 
@@ -38,15 +41,19 @@ impl RouteSpec {
         hostnames: &[String],
         rules: RuleSpecs,
     ) -> Self {
-        let valid = hostnames
-            .iter()
-            .filter_map(|name| hostname::normalize(name));
-        let mut valid: BTreeSet<Arc<str>> = valid.map(Arc::from).collect();
+        let (mut valid, mut invalid_hostnames) = (BTreeSet::<Arc<str>>::new(), Vec::new());
+        for (index, name) in hostnames.iter().enumerate() {
+            match hostname::normalize(name) {
+                Some(name) => drop(valid.insert(name.into())),
+                None => invalid_hostnames.push(index),
+            }
+        }
         valid.extend(hostnames.is_empty().then(|| "*".into()));
         Self {
             kind,
             parents,
             hostnames: Vec::from_iter(valid),
+            invalid_hostnames,
             rules,
         }
     }
@@ -123,22 +130,7 @@ pub(crate) struct ParentAttachment<'a> {
     pub(crate) reference: &'a ParentRef,
     pub(crate) parent: &'a RouteParent,
     /// Never empty.
-    pub(crate) listeners: Result<Vec<ListenerKey>, ApiFailure>,
-}
-
-impl ParentAttachment<'_> {
-    /// Returns whether none of the listeners passes TLS through.
-    pub(crate) fn is_terminated(&self) -> bool {
-        let mut rules = self.parent.listeners.iter().flatten();
-        !rules.any(|rules| {
-            rules.is_passthrough
-                && self
-                    .listeners
-                    .iter()
-                    .flatten()
-                    .any(|(_, name)| *name == rules.name)
-        })
-    }
+    pub(crate) listeners: Result<Vec<&'a AttachmentRules>, ApiFailure>,
 }
 
 /// Returns the result of each `parentRef` that names a stored object. Others belong to another
@@ -169,12 +161,12 @@ pub(crate) fn attach<'a>(
     attachments.collect()
 }
 
-fn select(
+fn select<'a>(
     route: &ApiObject<RouteSpec>,
     reference: &ParentRef,
-    (parent, name): (&RouteParent, &NamespacedName),
+    (parent, name): (&'a RouteParent, &NamespacedName),
     reader: &mut ObjectReader<'_>,
-) -> Result<Vec<ListenerKey>, ApiFailure> {
+) -> Result<Vec<&'a AttachmentRules>, ApiFailure> {
     let fail = |reason, cause: &str| {
         Err(ApiFailure::new(
             reason,
@@ -229,8 +221,5 @@ fn select(
             "has no listener whose hostname matches spec.hostnames",
         );
     }
-    Ok(listeners
-        .iter()
-        .map(|listener| (parent.key.clone(), listener.name.clone()))
-        .collect())
+    Ok(listeners)
 }

@@ -148,12 +148,15 @@ fn forward(
     field: &str,
     backends: &mut RouteBackends<'_, '_>,
 ) -> Result<(), String> {
-    for (index, spec) in references.iter().enumerate() {
-        let Some(mut backend) = backend((index, &spec.backend), field, backends) else {
-            continue;
-        };
+    // All references are resolved first, so that an invalid filter hides none from the status.
+    let specs = references.iter().map(|spec| &spec.backend).enumerate();
+    let resolved: Vec<_> = specs
+        .filter_map(|each| backend(each, field, backends))
+        .collect();
+    for mut backend in resolved {
+        let index = backend.index;
         let field = format!("{field}.backendRefs[{index}]");
-        filter::add_to_backend(&mut backend, &spec.filters, &field, backends)?;
+        filter::add_to_backend(&mut backend, &references[index].filters, &field, backends)?;
         rule.backends.push(backend);
     }
     filter::add_to_rule(rule, filters, field, backends)?;

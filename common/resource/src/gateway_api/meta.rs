@@ -115,7 +115,7 @@ impl SourceMeta {
 
     /// Returns the key by which Gateway API breaks ties: the oldest object wins, and then the first
     /// by `NAMESPACE/NAME`.
-    pub fn precedence(&self) -> (i64, &NamespacedName, bool) {
-        (self.created, &self.name, self.is_global)
+    pub fn precedence(&self) -> (i64, String, bool) {
+        (self.created, self.name.to_string(), self.is_global)
     }
 }

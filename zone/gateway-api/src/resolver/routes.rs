@@ -1,6 +1,6 @@
 //! Resolves the changed routes, and moves them between listeners.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
@@ -9,9 +9,9 @@ use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PARTIALLY_INVALID, ParentStatus,
 };
 
+use super::rivals::common_hostname;
 use super::{GatewayResolver, set_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
-use crate::dependencies::remove_member;
 use crate::model::{BackendTarget, BackendUse, ResolvedRoute, RouteKind};
 use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
@@ -23,65 +23,65 @@ use crate::rule::CheckedRules;
 pub(super) struct AttachedRoute {
     route: Arc<ResolvedRoute>,
     is_accepted: bool,
-    listeners: Vec<ListenerKey>,
+    /// Each with the form of the route that it serves.
+    listeners: Vec<(ListenerKey, Arc<ResolvedRoute>)>,
     gateways: Vec<NamespacedName>,
     backends: Vec<BackendTarget>,
 }
 
-/// Returns the keys under which an HTTPRoute or GRPCRoute is indexed, or those of its rivals of the
-/// other kind. Routes conflict only if they list the same hostname.
-fn hostname_keys(
-    kind: RouteKind,
-    hostnames: &[Arc<str>],
-    of_rivals: bool,
-) -> impl Iterator<Item = (bool, Arc<str>)> {
-    let is_http = matches!(kind, RouteKind::Http | RouteKind::Grpc);
-    let listed = hostnames
-        .iter()
-        .filter(move |name| is_http && &***name != "*");
-    listed.map(move |name| ((kind == RouteKind::Grpc) != of_rivals, name.clone()))
+/// Decides between an HTTPRoute and a GRPCRoute. The smaller one wins.
+type Age = (i64, String, RouteKind);
+
+fn age(route: &ApiObject<RouteSpec>) -> Age {
+    let meta = &route.meta;
+    (meta.created, meta.name.to_string(), route.spec.kind)
+}
+
+impl AttachedRoute {
+    fn age(&self) -> Age {
+        let route = &self.route;
+        (route.created, route.name.to_string(), route.kind)
+    }
 }
 
 impl GatewayResolver {
+    /// Resolves the oldest route first, because a route depends on the listeners of older rivals.
     pub(super) fn update_routes(&mut self, mesh: MeshServiceLookup<'_>) {
-        let mut dirty = std::mem::take(&mut self.route_inputs.dirty);
-        let mut rivals = BTreeSet::new();
-        for key in &dirty {
-            if let Some(AttachedRoute { route, .. }) = self.routes.get(key) {
-                for hostname in hostname_keys(route.kind, &route.hostnames, false) {
-                    remove_member(&mut self.by_hostname, &hostname, key);
-                }
-                rivals.extend(hostname_keys(route.kind, &route.hostnames, true));
-            }
-            if let Some(ApiObject { spec, .. }) = self.objects.routes.get(key).map(|route| &**route)
-            {
-                for hostname in hostname_keys(spec.kind, &spec.hostnames, false) {
-                    self.by_hostname
-                        .entry(hostname)
-                        .or_default()
-                        .insert(key.clone());
-                }
-                rivals.extend(hostname_keys(spec.kind, &spec.hostnames, true));
-            }
-        }
-        let rivals = rivals
-            .iter()
-            .filter_map(|hostname| self.by_hostname.get(hostname));
-        dirty.extend(rivals.flatten().cloned());
-        for key in dirty {
+        let dirty = std::mem::take(&mut self.route_inputs.dirty).into_iter();
+        let mut queue: BTreeSet<_> = dirty
+            .map(|key| (self.objects.routes.get(&key).map(|route| age(route)), key))
+            .collect();
+        while let Some((_, key)) = queue.pop_first() {
             let (new, status) = self.resolve_route(&key, mesh).unzip();
             set_status(&mut self.statuses, &key, status);
             if self.routes.get(&key) == new.as_ref() {
                 continue;
             }
-            if let Some(old) = self.routes.remove(&key) {
+            let old = self.routes.remove(&key);
+            for version in old.iter().chain(&new) {
+                let rivals = self.rivals_of(version.route.kind, &version.route.hostnames);
+                let rivals = rivals.map(|(key, rival)| (Some(rival.age()), key.clone()));
+                queue.extend(rivals.filter(|(age, _)| *age > Some(version.age())));
+            }
+            if let Some(old) = old {
+                self.rivals.remove(&key, &old.route);
                 self.count_route(&old, false);
             }
             if let Some(new) = new {
+                self.rivals.insert(&key, &new.route);
                 self.count_route(&new, true);
                 self.routes.insert(key, new);
             }
         }
+    }
+
+    fn rivals_of(
+        &self,
+        kind: RouteKind,
+        hostnames: &[Arc<str>],
+    ) -> impl Iterator<Item = (&ResourceKey, &AttachedRoute)> {
+        let keys = self.rivals.find(kind, hostnames).into_iter();
+        keys.filter_map(|key| self.routes.get_key_value(key))
     }
 
     fn resolve_route(
@@ -95,10 +95,20 @@ impl GatewayResolver {
         };
         let mut reader = ObjectReader::new(&self.objects);
         let mut attachments = attach(route, &self.parents, &mut reader);
-        for rival in self.older_rivals(route) {
-            let theirs = attach(rival, &self.parents, &mut ObjectReader::new(&self.objects));
-            yield_to(&mut attachments, rival, &theirs);
+        for (_, rival) in self.rivals_of(route.spec.kind, &route.spec.hostnames) {
+            if rival.age() < age(route) {
+                yield_to(&mut attachments, &route.spec.hostnames, rival);
+            }
         }
+        let (mut passes_through, mut gateways) = (BTreeMap::new(), BTreeSet::new());
+        for attachment in &attachments {
+            for listener in attachment.listeners.iter().flatten() {
+                let key = (attachment.parent.key.clone(), listener.name.clone());
+                passes_through.insert(key, listener.is_passthrough);
+                gateways.insert(attachment.parent.gateway.clone());
+            }
+        }
+        let has_mode = |is_passthrough| passes_through.values().any(|own| *own == is_passthrough);
         let parents: Vec<_> = attachments
             .iter()
             .map(|attachment| attachment.parent)
@@ -112,21 +122,28 @@ impl GatewayResolver {
             usage: match route.spec.kind {
                 RouteKind::Http => BackendUse::Http,
                 RouteKind::Grpc => BackendUse::Grpc,
-                RouteKind::Tls if attachments.iter().all(ParentAttachment::is_terminated) => {
-                    BackendUse::Tcp
-                }
-                RouteKind::Tls => BackendUse::TlsPassthrough,
-                RouteKind::Tcp => BackendUse::Tcp,
+                RouteKind::Tls if has_mode(true) => BackendUse::TlsPassthrough,
+                RouteKind::Tls | RouteKind::Tcp => BackendUse::Tcp,
                 RouteKind::Udp => BackendUse::Udp,
             },
             used: BTreeSet::new(),
             failures: Vec::new(),
         };
-        let rules = CheckedRules::new(&route.spec.rules, &mut backends);
-        let RouteBackends { used, failures, .. } = backends;
+        let mut rules = CheckedRules::new(&route.spec.rules, &mut backends);
+        let failures = std::mem::take(&mut backends.failures);
+        // A BackendTLSPolicy applies to the route only on the listeners that terminate TLS.
+        let terminated = (has_mode(true) && has_mode(false)).then(|| {
+            backends.usage = BackendUse::Tcp;
+            CheckedRules::new(&route.spec.rules, &mut backends)
+        });
+        let used = backends.used;
         self.route_inputs.set(key, reader.inputs);
 
         let is_accepted = !rules.is_invalid(&route.spec.rules);
+        let invalid = route.spec.invalid_hostnames.iter();
+        rules.errors.extend(invalid.map(|index| {
+            format!("spec.hostnames[{index}]: must be a DNS name with labels of at most 63 characters; it matches no request")
+        }));
         let status = ObjectStatus {
             observed_generation: route.meta.generation,
             parents: (attachments.iter())
@@ -136,50 +153,35 @@ impl GatewayResolver {
                 .collect(),
             ..ObjectStatus::default()
         };
-        let (mut listeners, mut gateways) = (BTreeSet::new(), BTreeSet::new());
-        for attachment in attachments {
-            if let Ok(attached) = attachment.listeners {
-                listeners.extend(attached);
-                gateways.insert(attachment.parent.gateway.clone());
-            }
-        }
-        let attached = AttachedRoute {
-            route: Arc::new(ResolvedRoute {
+        let resolved = |rules: CheckedRules| {
+            Arc::new(ResolvedRoute {
                 resource: route.resource.clone(),
                 name: route.meta.name.clone(),
                 created: route.meta.created,
                 kind: route.spec.kind,
                 hostnames: route.spec.hostnames.clone(),
                 rules: rules.rules,
-            }),
+            })
+        };
+        let (route, terminated) = (resolved(rules), terminated.map(resolved));
+        let listeners = passes_through.into_iter().map(|(key, is_passthrough)| {
+            let form = terminated.as_ref().filter(|_| !is_passthrough);
+            (key, form.unwrap_or(&route).clone())
+        });
+        let attached = AttachedRoute {
+            listeners: listeners.collect(),
+            route,
             is_accepted,
-            listeners: Vec::from_iter(listeners),
             gateways: Vec::from_iter(gateways),
             backends: Vec::from_iter(used),
         };
         Some((attached, status))
     }
 
-    /// Returns the older routes of the other HTTP kind that list one of the route's hostnames.
-    fn older_rivals(&self, route: &ApiObject<RouteSpec>) -> Vec<&ApiObject<RouteSpec>> {
-        let hostnames = hostname_keys(route.spec.kind, &route.spec.hostnames, true);
-        let keys = hostnames
-            .filter_map(|hostname| self.by_hostname.get(&hostname))
-            .flatten();
-        let rivals = keys
-            .filter_map(|key| self.objects.routes.get(key))
-            .map(|rival| &**rival);
-        let age = |route: &'_ ApiObject<RouteSpec>| {
-            (route.meta.created, route.meta.name.clone(), route.spec.kind)
-        };
-        rivals.filter(|rival| age(rival) < age(route)).collect()
-    }
-
     /// Adds a route to its listeners and its backends to their Gateways, or removes them.
     fn count_route(&mut self, attached: &AttachedRoute, is_added: bool) {
         let step = |count: usize| if is_added { count + 1 } else { count - 1 };
-        let route = &attached.route;
-        for listener in &attached.listeners {
+        for (listener, route) in &attached.listeners {
             let routes = self.listener_routes.entry(listener.clone()).or_default();
             match is_added {
                 true => routes.served.insert(route.resource.clone(), route.clone()),
@@ -221,26 +223,26 @@ impl GatewayResolver {
     }
 }
 
-/// Detaches a route from the listeners that an older route of the other HTTP kind attaches to.
-fn yield_to(
-    own: &mut [ParentAttachment<'_>],
-    rival: &ApiObject<RouteSpec>,
-    theirs: &[ParentAttachment<'_>],
-) {
-    let taken: BTreeSet<_> = theirs
-        .iter()
-        .flat_map(|each| each.listeners.iter().flatten())
-        .collect();
+/// Detaches a route from the listeners on which an older rival has one of its `hostnames`.
+fn yield_to(own: &mut [ParentAttachment<'_>], hostnames: &[Arc<str>], rival: &AttachedRoute) {
     for attachment in own {
         let Ok(listeners) = &mut attachment.listeners else {
             continue;
         };
-        listeners.retain(|listener| !taken.contains(listener));
-        if listeners.is_empty() {
+        let mut lost = None;
+        listeners.retain(|listener| {
+            let is_shared = (rival.listeners.iter())
+                .any(|((key, name), _)| (key, name) == (&attachment.parent.key, &listener.name));
+            let both = [hostnames, &rival.route.hostnames[..]];
+            let common = common_hostname(both, &listener.hostname).filter(|_| is_shared);
+            lost = common.cloned();
+            lost.is_none()
+        });
+        if let Some(hostname) = lost.filter(|_| listeners.is_empty()) {
             let message = format!(
-                "the older {} {} has the same hostname on this listener: use another hostname, or one route kind",
-                rival.spec.kind.name(),
-                rival.meta.name
+                "the older {} {} also has the hostname {hostname} on this listener: use another hostname, or one route kind",
+                rival.route.kind.name(),
+                rival.route.name
             );
             attachment.listeners = Err(ApiFailure::new("HostnameConflict", message));
         }

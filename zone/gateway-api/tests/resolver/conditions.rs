@@ -194,14 +194,114 @@ fn broken_secret_keeps_its_certificate_but_deleted_one_does_not() {
 }
 
 #[test]
-fn older_route_keeps_hostname_against_other_http_kind() {
+fn older_route_keeps_common_hostname_against_other_http_kind() {
+    for (listener, older, newer, conflicts) in [
+        ("", "a.b.com", "a.b.com", true),
+        ("", "'*.com'", "a.b.com", true),
+        ("", "a.b.com", "'*.b.com'", true),
+        ("", "'*.b.com'", "'*.com'", true),
+        ("", "'*.b.com'", "b.com, ab.com", false),
+        ("", "", "a.b.com", false),
+        ("", "", "", false),
+        ("*.com", "a.com, x.org", "b.com, x.org", false),
+    ] {
+        let mut zone = zone();
+        let hostname = format!("port: 80, hostname: '{listener}'");
+        zone.put(
+            "Gateway infra/edge",
+            &GATEWAY.replace("port: 80", &hostname),
+        );
+        let spec = |hostnames| format!("{PARENT}\nhostnames: [{hostnames}]");
+        zone.put("GRPCRoute sales/calls 2", &spec(newer))
+            .put("HTTPRoute sales/pages 1", &spec(older));
+        let accepted = zone.condition("GRPCRoute sales/calls", ACCEPTED);
+        assert_eq!(accepted.holds(), !conflicts, "{older} and {newer}");
+        assert!(zone.condition("HTTPRoute sales/pages", ACCEPTED).holds());
+        zone.remove("HTTPRoute sales/pages");
+        assert!(zone.condition("GRPCRoute sales/calls", ACCEPTED).holds());
+    }
+}
+
+#[test]
+fn route_that_lost_conflict_takes_no_hostname_from_others() {
     let mut zone = zone();
-    let spec = format!("{PARENT}\nhostnames: [a.example.com]");
-    zone.put("GRPCRoute sales/calls 2", &spec)
-        .put("HTTPRoute sales/pages 1", &spec);
-    assert!(!zone.condition("GRPCRoute sales/calls", ACCEPTED).holds());
-    zone.remove("HTTPRoute sales/pages");
-    assert!(zone.condition("GRPCRoute sales/calls", ACCEPTED).holds());
+    let spec = |hostnames| format!("{PARENT}\nhostnames: [{hostnames}]");
+    let ids = ["HTTPRoute s/a 1", "GRPCRoute s/b 2", "HTTPRoute s/c 3"];
+    zone.put(ids[2], &spec("b.com"))
+        .put(ids[1], &spec("a.com, b.com"))
+        .put(ids[0], &spec("a.com"));
+    let accepted = |zone: &Zone| [1, 2].map(|n| zone.condition(ids[n], ACCEPTED).holds());
+    assert_eq!(accepted(&zone), [false, true]);
+    zone.remove(ids[0]);
+    assert_eq!(accepted(&zone), [true, false]);
+}
+
+#[test]
+fn routes_of_same_age_are_ordered_by_namespace_and_name_as_one_text() {
+    let mut zone = zone();
+    let spec = format!("{PARENT}\nhostnames: [a.com]");
+    zone.put("HTTPRoute team/a", &spec)
+        .put("GRPCRoute team-b/a", &spec);
+    assert_eq!(zone.route().name.to_string(), "team-b/a");
+}
+
+#[test]
+fn status_names_invalid_hostname_and_every_missing_backend() {
+    let mut zone = zone();
+    let backends = "{name: shop, port: 80, filters: [{type: CORS}]}, {name: gone, port: 80}";
+    let rules = format!("rules: [{{backendRefs: [{backends}]}}, {{}}]");
+    let long = "a".repeat(64);
+    zone.put(
+        ROUTE,
+        &format!("{PARENT}\nhostnames: [a.com, {long}.com]\n{rules}"),
+    );
+    let dropped = &zone.condition(ROUTE, PARTIALLY_INVALID).message;
+    assert!(dropped.contains("spec.hostnames[1]"), "{dropped}");
+    assert_eq!(
+        zone.condition(ROUTE, RESOLVED_REFS).reason,
+        "BackendNotFound"
+    );
+}
+
+#[test]
+fn listener_on_probe_port_is_refused_unless_it_is_udp() {
+    let mut zone = Zone::default();
+    let listeners = "{name: a, port: 9902, protocol: HTTP}, {name: b, port: 9902, protocol: UDP}";
+    zone.put("Gateway infra/edge", &format!("listeners: [{listeners}]"))
+        .put("HTTPRoute infra/shop", PARENT);
+    let refused = &zone.status("Gateway infra/edge").listeners[0];
+    let accepted = status::find(&refused.conditions, ACCEPTED).unwrap();
+    assert_eq!(
+        (&*accepted.reason, refused.attached_routes),
+        ("PortUnavailable", 1)
+    );
+    let served = zone.edge().listeners.iter().map(|own| &*own.name);
+    assert_eq!(Vec::from_iter(served), ["b"]);
+}
+
+#[test]
+fn backend_tls_policy_applies_to_tls_route_only_where_tls_is_terminated() {
+    let mut zone = Zone::default();
+    let listeners = "{name: a, port: 1, protocol: TLS, tls: {mode: Passthrough}}, \
+                     {name: b, port: 2, protocol: TLS, tls: {certificateRefs: [{name: tls}]}}";
+    let pair = json!({
+        "certificate": include_str!("../../../render/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../render/tests/tls/prime256v1.key"),
+    });
+    let policy = "targetRefs: [{kind: Service, name: shop}]\nvalidation: {hostname: a.com, wellKnownCACertificates: System}";
+    zone.put("Gateway infra/edge", &format!("listeners: [{listeners}]"))
+        .put("TLSSecret infra/tls", &pair.to_string())
+        .put("BackendService infra/shop", SERVICE)
+        .put("BackendTLSPolicy infra/tls", policy)
+        .put("TLSRoute infra/shop", &route_to("{name: shop, port: 80}"));
+    let encrypts = zone.edge().listeners.iter().map(|listener| {
+        let route = listener.routes.values().next().unwrap();
+        let BackendTarget::Service(port) = &route.rules[0].backends[0].target else {
+            panic!("{route:?}");
+        };
+        zone.edge().services[port].tls.is_some()
+    });
+    assert_eq!(Vec::from_iter(encrypts), [false, true]);
 }
 
 #[test]

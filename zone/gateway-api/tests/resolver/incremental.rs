@@ -50,15 +50,20 @@ fn versions() -> Vec<Resource> {
         "HTTPRoute x/a 1",
         "HTTPRoute z/b 3 global",
         "GRPCRoute z/c 2",
+        "GRPCRoute z/c 4",
         "TCPRoute x/d",
     ] {
         for parents in parents {
-            for backend in [
-                "{name: web, namespace: z, port: 80}",
-                "{group: kuma.io, kind: MeshService, name: cart_sales_svc_80}",
+            for (hostname, backend) in [
+                ("a.example.com", "{name: web, namespace: z, port: 80}"),
+                ("b.example.com", "{name: web, namespace: z, port: 80}"),
+                (
+                    "'*.com'",
+                    "{group: kuma.io, kind: MeshService, name: cart_sales_svc_80}",
+                ),
             ] {
                 let spec = format!(
-                    "parentRefs: [{parents}]\nhostnames: [a.example.com]\nrules: [{{backendRefs: [{backend}]}}]"
+                    "parentRefs: [{parents}]\nhostnames: [{hostname}]\nrules: [{{backendRefs: [{backend}]}}]"
                 );
                 all.push(object(id, &spec));
             }

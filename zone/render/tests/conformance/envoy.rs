@@ -99,10 +99,16 @@ fn bootstrap(gateways: &[XdsSnapshot]) -> Value {
     })
 }
 
+/// Returns the filters of a chain. One that closes its connections has none.
+fn network_filters(chain: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let filters = chain.get_mut("filters").and_then(Value::as_array_mut);
+    filters.into_iter().flatten()
+}
+
 /// Inlines the ECDS configuration of the HTTP filters.
 fn with_extensions(mut listener: Value, extensions: &Map<String, Value>) -> Value {
     let chains = listener["filterChains"].as_array_mut().unwrap().iter_mut();
-    let filters = chains.flat_map(|chain| chain["filters"].as_array_mut().unwrap());
+    let filters = chains.flat_map(network_filters);
     let filters = filters.flat_map(|filter| {
         let filters = &mut filter["typedConfig"]["httpFilters"];
         filters.as_array_mut().unwrap()
@@ -136,7 +142,7 @@ fn inline_routes_and_certificates(
             let certificates: Vec<&Value> = certificates.collect();
             context.insert("tlsCertificates".to_owned(), json!(certificates));
         }
-        for filter in chain["filters"].as_array_mut().unwrap() {
+        for filter in network_filters(chain) {
             let manager = filter["typedConfig"].as_object_mut().unwrap();
             if let Some(scoped) = manager.get_mut("scopedRoutes") {
                 let scoped = scoped.as_object_mut().unwrap();

@@ -135,6 +135,43 @@ fn route_changes_only_table_of_its_host() {
     assert_eq!(zone.render(), before);
 }
 
+#[test]
+fn shadowed_stream_route_names_route_that_takes_its_traffic() {
+    for (protocol, kind, hostnames, scope) in [
+        ("TCP", "TCPRoute", "", ""),
+        ("UDP", "UDPRoute", "", ""),
+        (
+            "TLS, tls: {mode: Passthrough}",
+            "TLSRoute",
+            "a.com",
+            " for a.com",
+        ),
+    ] {
+        let mut zone = Zone::new(&format!("{{name: l0, port: 53, protocol: {protocol}}}"));
+        for name in ["first", "second"] {
+            zone.write(&route(kind, name, "l0", hostnames, &["a"]), true);
+        }
+        let notes = zone.render().notes;
+        let notes = notes.iter();
+        let notes = notes.map(|note| format!("{}: {}", note.resource.name, note.reason));
+        let expected = format!(
+            "second.ns: gets no traffic{scope} on listener l0: shadowed by {kind} ns/first, which has higher precedence"
+        );
+        assert_eq!(Vec::from_iter(notes), [expected]);
+    }
+}
+
+#[test]
+fn mirror_of_rule_without_backends_is_reported() {
+    let mut zone = Zone::new("{name: l0, port: 80, protocol: HTTP}");
+    let mirror =
+        "filters: [{type: RequestMirror, requestMirror: {backendRef: {name: a, port: 80}}}]";
+    let route = route("HTTPRoute", "r", "l0", "", &[]);
+    zone.write(&route.replace("backendRefs: []", mirror), true);
+    let notes = zone.render().notes;
+    assert!(notes[0].reason.contains("RequestMirror"), "{notes:?}");
+}
+
 const HOSTNAMES: [&str; 6] = [
     "a.b.com",
     "c.b.com",

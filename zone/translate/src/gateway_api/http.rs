@@ -10,17 +10,16 @@ mod traffic;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_gateway_api::{ListenerProtocol, ResolvedListener};
-use torii_ir::name::ANY_HOST;
+use torii_gateway_api::ResolvedListener;
 use torii_ir::{self as ir, Diagnostics, Source};
 use torii_mesh::{Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings};
 use torii_resource::hostname::covers;
 
-use table::HostTable;
+use table::{HostTable, covering};
 
-/// Number of listeners on a port up to which each chain lists all their hostnames. It is the most
-/// that a Gateway can have without ListenerSets.
-const MAX_LISTED_HOSTNAMES: usize = 64;
+/// Maximum number of hostnames that the chains of a port list in total. Each chain lists all of them
+/// for up to 64 listeners, which is the most that a Gateway can have without ListenerSets.
+const MAX_LISTED_HOSTNAMES: usize = 64 * 64;
 
 /// A filter chain that serves HTTP: all listeners of an HTTP port, or one HTTPS listener.
 #[derive(Debug)]
@@ -78,9 +77,17 @@ impl HttpTables {
             previous.clear();
         }
         let mut tls_ports: BTreeMap<u32, Vec<&ResolvedListener>> = BTreeMap::new();
-        for listener in api.gateway.listeners.iter().filter(|own| uses_tls(own)) {
+        for listener in api
+            .gateway
+            .listeners
+            .iter()
+            .filter(|own| own.protocol.is_tls())
+        {
             tls_ports.entry(listener.port).or_default().push(listener);
         }
+        let tls_ports: BTreeMap<_, _> = (tls_ports.into_iter())
+            .map(|(port, listeners)| (port, TlsPort::new(listeners)))
+            .collect();
         let tags_header: Arc<str> = crate::gateway::tags_header(view).into();
         let tables = chains.iter().map(|chain| {
             let context = TableContext {
@@ -88,9 +95,9 @@ impl HttpTables {
                 policies: &api.policies,
                 table: &chain.table,
             };
-            let secure = chain.listeners.iter().find(|own| uses_tls(own));
+            let secure = chain.listeners.iter().find(|own| own.protocol.is_tls());
             let port = secure.and_then(|own| Some((own, tls_ports.get(&own.port)?)));
-            let misdirected = port.map(|(own, port)| misdirected_hosts(own, port));
+            let misdirected = port.map(|(own, port)| port.misdirected_hosts(own));
             // A chain with one exact hostname has nothing to split.
             let is_split = secure.is_none_or(|own| own.hostname.starts_with('*'));
             let mut table = previous.remove(&chain.table).unwrap_or_default();
@@ -104,32 +111,49 @@ impl HttpTables {
     }
 }
 
-fn uses_tls(listener: &ResolvedListener) -> bool {
-    use ListenerProtocol::{Https, TlsPassthrough, TlsTerminate};
-    matches!(listener.protocol, Https | TlsPassthrough | TlsTerminate)
+/// The listeners of a port that selects by SNI.
+struct TlsPort<'a> {
+    listeners: Vec<&'a ResolvedListener>,
+    /// Their hostnames, each with its listener. If there are too many to list in each chain, the
+    /// longest are replaced with wildcards that cover them.
+    listed: BTreeMap<Arc<str>, Option<&'a Source>>,
 }
 
-/// Returns the hostnames that get 421 on the chain of `own`, because another listener of its port
-/// serves them (`Listener.hostname`). The source is that listener.
-///
-/// A host that no listener serves gets 404. With too many listeners to list in each chain, it gets
-/// 421 as well.
-fn misdirected_hosts(
-    own: &ResolvedListener,
-    port: &[&ResolvedListener],
-) -> BTreeMap<Arc<str>, Source> {
-    let others = port.iter().filter(|other| other.hostname != own.hostname);
-    let entry = |other: &&ResolvedListener| (other.hostname.clone(), other.source.clone());
-    if port.len() <= MAX_LISTED_HOSTNAMES {
-        return others.map(entry).collect();
+impl<'a> TlsPort<'a> {
+    fn new(listeners: Vec<&'a ResolvedListener>) -> Self {
+        let limit = (MAX_LISTED_HOSTNAMES / listeners.len()).max(1);
+        let mut listed: BTreeMap<_, _> = (listeners.iter().copied())
+            .map(|own| (own.hostname.clone(), Some(&own.source)))
+            .collect();
+        let labels = |name: &str| name.split('.').filter(|label| *label != "*").count();
+        while listed.len() > limit {
+            let most = listed.keys().map(|name| labels(name)).max();
+            let widened = listed.into_iter().map(|(name, source)| {
+                let wider = covering(&name).nth(1);
+                match wider.filter(|_| Some(labels(&name)) == most) {
+                    Some(wider) => (Arc::from(wider), None),
+                    None => (name, source),
+                }
+            });
+            listed = widened.collect();
+        }
+        Self { listeners, listed }
     }
-    let mut hosts = BTreeMap::new();
-    if own.hostname.starts_with('*') {
-        let narrower = others.filter(|other| covers(&own.hostname, &other.hostname));
-        hosts.extend(narrower.map(entry));
+
+    /// Returns the hostnames that get 421 on the chain of `own`, because another listener serves them
+    /// (`Listener.hostname`). Other hosts that `own` does not serve get 404.
+    fn misdirected_hosts(&self, own: &ResolvedListener) -> BTreeMap<Arc<str>, Source> {
+        let listed = self.listed.iter();
+        let mut hosts: BTreeMap<_, _> = listed
+            .filter(|(name, _)| !covers(&own.hostname, name))
+            .map(|(name, source)| (name.clone(), source.unwrap_or(&own.source).clone()))
+            .collect();
+        if own.hostname.starts_with('*') {
+            let narrower = self.listeners.iter().filter(|other| {
+                other.hostname != own.hostname && covers(&own.hostname, &other.hostname)
+            });
+            hosts.extend(narrower.map(|other| (other.hostname.clone(), other.source.clone())));
+        }
+        hosts
     }
-    if &*own.hostname != ANY_HOST {
-        hosts.insert(ANY_HOST.into(), own.source.clone());
-    }
-    hosts
 }

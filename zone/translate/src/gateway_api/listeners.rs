@@ -104,11 +104,16 @@ impl TranslatedPorts {
                 let traffic = self.add_http_chain(&name, ANY_HOST, indexes);
                 vec![chain(first, ANY_HOST, traffic)]
             }
-            ListenerProtocol::Tcp => vec![chain(first, ANY_HOST, stream::tcp(input, first))],
-            ListenerProtocol::Udp => vec![chain(first, ANY_HOST, stream::udp(input, first))],
+            ListenerProtocol::Tcp => {
+                vec![chain(first, ANY_HOST, stream::tcp(input, first, report))]
+            }
+            ListenerProtocol::Udp => {
+                vec![chain(first, ANY_HOST, stream::udp(input, first, report))]
+            }
             ListenerProtocol::Https
             | ListenerProtocol::TlsPassthrough
-            | ListenerProtocol::TlsTerminate => self.tls_chains(input, &name, listeners),
+            | ListenerProtocol::TlsTerminate
+            | ListenerProtocol::TlsClosed => self.tls_chains(input, &name, listeners, report),
         };
         apply_policies(input, &name, &mut chains, report);
         Some(ir::Listener {
@@ -134,6 +139,7 @@ impl TranslatedPorts {
         input: ApiInput<'_>,
         port: &str,
         listeners: &[(usize, &ResolvedListener)],
+        report: &mut Diagnostics,
     ) -> Vec<ir::Chain> {
         let hostnames = listeners.iter().map(|(_, listener)| &*listener.hostname);
         let hostnames = hostnames.collect();
@@ -146,7 +152,11 @@ impl TranslatedPorts {
                 ListenerProtocol::Https => {
                     vec![(hostname, self.add_http_chain(port, hostname, vec![*index]))]
                 }
-                _ => stream::tls(input, listener, &hostnames),
+                ListenerProtocol::TlsClosed => {
+                    let reason = "the listener cannot be served; see its status";
+                    vec![(hostname, Traffic::Closed(reason))]
+                }
+                _ => stream::tls(input, listener, &hostnames, report),
             };
             for (server_name, traffic) in traffic {
                 chains.push(ir::Chain {

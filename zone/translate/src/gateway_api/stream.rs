@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torii_gateway_api::{ResolvedBackend, ResolvedListener, ResolvedRoute};
 use torii_ir::name::ANY_HOST;
-use torii_ir::{self as ir, Target, Traffic};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Target, Traffic};
 use torii_resource::hostname::specificity;
 
 use super::{ApiInput, backends, listeners};
@@ -23,7 +23,12 @@ pub(super) fn backends_of(route: &ResolvedRoute) -> &[ResolvedBackend] {
 }
 
 /// Translates the traffic of a TCP listener.
-pub(super) fn tcp(input: ApiInput<'_>, listener: &ResolvedListener) -> Traffic {
+pub(super) fn tcp(
+    input: ApiInput<'_>,
+    listener: &ResolvedListener,
+    report: &mut Diagnostics,
+) -> Traffic {
+    report_newer_routes(input, listener, report);
     match oldest_route(listener) {
         Some(route) => forward(input, route),
         None => Traffic::Closed("no TCPRoute is attached to the listener"),
@@ -32,7 +37,12 @@ pub(super) fn tcp(input: ApiInput<'_>, listener: &ResolvedListener) -> Traffic {
 
 /// Translates the traffic of a UDP listener. Its cluster has the name of the Envoy listener and exists
 /// even without a route, so that a change of routes is only an EDS update and keeps the sessions.
-pub(super) fn udp(input: ApiInput<'_>, listener: &ResolvedListener) -> Traffic {
+pub(super) fn udp(
+    input: ApiInput<'_>,
+    listener: &ResolvedListener,
+    report: &mut Diagnostics,
+) -> Traffic {
+    report_newer_routes(input, listener, report);
     Traffic::Udp(ir::Backend {
         edits: None,
         source: udp_source(listener),
@@ -58,6 +68,7 @@ pub(super) fn tls<'a>(
     input: ApiInput<'_>,
     listener: &'a ResolvedListener,
     port_hostnames: &BTreeSet<&str>,
+    report: &mut Diagnostics,
 ) -> Vec<(&'a str, Traffic)> {
     let routes = listener.routes.values();
     let mut claims: Vec<_> = routes
@@ -67,15 +78,49 @@ pub(super) fn tls<'a>(
         })
         .filter(|(served, ..)| owner(served, port_hostnames) == &*listener.hostname)
         .collect();
-    claims.sort_by_key(|(_, own, route)| (specificity(own), route.precedence()));
+    claims
+        .sort_by_cached_key(|&(served, own, route)| (served, specificity(own), route.precedence()));
     let mut traffic = BTreeMap::new();
-    for (served, _, route) in claims {
-        let entry = traffic.entry(served);
-        entry.or_insert_with(|| forward(input, route));
+    for rivals in claims.chunk_by(|left, right| left.0 == right.0) {
+        let (served, _, winner) = rivals[0];
+        traffic.insert(served, forward(input, winner));
+        let routes = rivals.iter().map(|(.., route)| *route);
+        let scope = format!(" for {served}");
+        report_shadowed(input, (listener, &scope), winner, routes, report);
     }
     let unmatched = Traffic::Closed("no TLSRoute of the listener matches the server name");
     traffic.entry(&listener.hostname).or_insert(unmatched);
     traffic.into_iter().collect()
+}
+
+fn report_newer_routes(input: ApiInput<'_>, listener: &ResolvedListener, report: &mut Diagnostics) {
+    if let Some(winner) = oldest_route(listener) {
+        let routes = listener.routes.values().map(Arc::as_ref);
+        report_shadowed(input, (listener, ""), winner, routes, report);
+    }
+}
+
+/// Warns each of `routes` but `winner` that it gets none of the listener's traffic within `scope`.
+fn report_shadowed<'a>(
+    input: ApiInput<'_>,
+    (listener, scope): (&ResolvedListener, &str),
+    winner: &ResolvedRoute,
+    routes: impl Iterator<Item = &'a ResolvedRoute>,
+    report: &mut Diagnostics,
+) {
+    for route in routes.filter(|route| route.resource != winner.resource) {
+        let location = DiagnosticLocation {
+            xds_name: &listeners::port_name(input, listener),
+            resource: &route.resource.key(),
+        };
+        let reason = format!(
+            "gets no traffic{scope} on listener {}: shadowed by {} {}, which has higher precedence",
+            listener.name,
+            winner.kind.name(),
+            winner.name
+        );
+        report.note(location, "spec.rules[0]", reason);
+    }
 }
 
 /// Returns the most specific of `hostnames` that covers `name`.

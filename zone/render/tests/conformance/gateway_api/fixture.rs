@@ -161,6 +161,16 @@ impl ServedGateway {
         self.client.send(to, request).unwrap()
     }
 
+    /// Sends a request whose connection may be closed. Also returns what `explain` predicts.
+    pub(super) fn try_send(
+        &mut self,
+        request: &GatewayRequest,
+    ) -> (Result<Response, String>, RequestOutcome) {
+        let to = (self.address, request.port.unwrap()).into();
+        let explained = explain(&self.view, request).outcome;
+        (self.client.send(to, request), explained)
+    }
+
     /// Sends a request and checks that `explain` predicts its outcome.
     ///
     /// The outcome is the name of the backend, followed by the path if it was rewritten, or else the

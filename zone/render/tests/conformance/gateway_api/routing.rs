@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use torii_api_types::explain::RequestOutcome;
 use torii_resource::ResourceKey;
 
 use super::fixture::{HTTP, ServedGateway, gateway, object, prefix, request, route, rule};
@@ -170,34 +171,40 @@ fn host_gets_only_routes_of_its_most_specific_listener() {
     ]);
 }
 
-#[test]
-#[ignore = "needs Envoy"]
-fn host_of_another_https_listener_gets_421() {
+fn certificate() -> Value {
     let names = ["a.com", "b.com", "*.c.com"].map(str::to_owned);
     let generated = rcgen::generate_simple_self_signed(names).unwrap();
     let pem =
         json!({"certificate": generated.cert.pem(), "key": generated.signing_key.serialize_pem()});
-    let listener = |name: &str, hostname: &str| {
-        format!(
-            "{{name: {name}, port: 8443, protocol: HTTPS, tls: {{certificateRefs: [{{name: cert}}]}}{hostname}}}"
-        )
-    };
+    object("TLSSecret", "cert", &pem.to_string())
+}
+
+/// Returns an HTTPS listener with [`certificate`], and with more fields if they start with a comma.
+fn https(name: &str, fields: &str) -> String {
+    format!(
+        "{{name: {name}, port: 8443, protocol: HTTPS, tls: {{certificateRefs: [{{name: cert}}]}}{fields}}}"
+    )
+}
+
+#[test]
+#[ignore = "needs Envoy"]
+fn host_of_another_https_listener_gets_421() {
     let named = [
-        listener("b", ", hostname: b.com"),
-        listener("wild", ", hostname: '*.c.com'"),
-        listener("exact", ", hostname: x.c.com"),
+        https("b", ", hostname: b.com"),
+        https("wild", ", hostname: '*.c.com'"),
+        https("exact", ", hostname: x.c.com"),
     ];
     let named = named.join(", ");
     let start = |listeners: &str| {
         ServedGateway::start(&[
-            object("TLSSecret", "cert", &pem.to_string()),
+            certificate(),
             gateway(listeners),
             on_listener(route("a", "a.com", &[prefix("/", "v1")]), "any"),
             on_listener(route("b", "", &[prefix("/", "v2")]), "b"),
             on_listener(route("wild", "", &[prefix("/", "v3")]), "wild"),
         ])
     };
-    start(&format!("{named}, {}", listener("any", ""))).check(&[
+    start(&format!("{named}, {}", https("any", ""))).check(&[
         ("https://a.com/", "v1"),
         ("https://b.com/ sni=a.com", "421"),
         ("https://y.c.com/ sni=a.com", "421"),
@@ -248,5 +255,125 @@ fn grpc_rules_are_ordered_by_service_and_method_and_fail_as_unavailable() {
         // Envoy sends a 503 to gRPC clients as UNAVAILABLE.
         let (outcome, response) = served.send(&request(&format!("POST http://h/{path}")));
         assert_eq!((&*outcome, &*response.headers["x-rule"]), ("503", expected));
+    }
+}
+
+#[test]
+#[ignore = "needs Envoy"]
+fn listener_that_cannot_be_served_keeps_its_hostname_from_wildcard() {
+    let listeners = [
+        https("wild", ", hostname: '*.c.com'"),
+        https("missing", ", hostname: x.c.com").replace("name: cert", "name: missing"),
+        https("first", ", hostname: y.c.com"),
+        https("second", ", hostname: y.c.com").replace("HTTPS", "TLS"),
+    ];
+    let mut served = ServedGateway::start(&[
+        certificate(),
+        gateway(&listeners.join(", ")),
+        route("all", "", &[prefix("/", "v1")]),
+    ]);
+    served.check(&[("https://z.c.com/", "v1")]);
+    for host in ["x.c.com", "y.c.com"] {
+        served.check(&[(&format!("https://{host}/ sni=z.c.com"), "421")]);
+        let (sent, explained) = served.try_send(&request(&format!("https://{host}/")));
+        assert!(sent.is_err(), "{host}: {sent:?}");
+        assert!(matches!(explained, RequestOutcome::Closed { .. }), "{host}");
+    }
+}
+
+#[test]
+#[ignore = "needs Envoy"]
+fn port_with_many_listeners_answers_404_outside_their_domains() {
+    let listeners = (0..64).map(|n| https(&format!("h{n}"), &format!(", hostname: h{n}.c.com")));
+    let listeners = Vec::from_iter(listeners).join(", ");
+    let mut gateway = gateway(&https("own", ", hostname: a.com"));
+    gateway["spec"]["allowedListeners"] = json!({"namespaces": {"from": "Same"}});
+    let set = format!("{{parentRef: {{name: edge}}, listeners: [{listeners}]}}");
+    ServedGateway::start(&[
+        certificate(),
+        gateway,
+        object("ListenerSet", "set", &set),
+        route("all", "", &[prefix("/", "v1")]),
+    ])
+    .check(&[
+        ("https://a.com/", "v1"),
+        ("https://h1.c.com/ sni=a.com", "421"),
+        ("https://h1.c.com/ sni=h2.c.com", "421"),
+        ("https://a.com/ sni=h2.c.com", "421"),
+        ("https://b.com/ sni=a.com", "404"),
+        ("https://b.com/ sni=h2.c.com", "404"),
+    ]);
+}
+
+#[test]
+#[ignore = "needs Envoy"]
+fn unusual_input_that_api_server_accepts_breaks_no_route_table() {
+    let set = |name: &str, value: &str| {
+        let edits = format!("{{set: [{{name: {name}, value: '{value}'}}]}}");
+        format!("filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {edits}}}]")
+    };
+    let v1 = "backendRefs: [{name: v1, port: 80}]";
+    let longest = "99999h".repeat(4);
+    let cases = [
+        (format!("matches: [], {v1}"), "v1"),
+        (
+            "backendRefs: [{name: v1, port: 80, weight: 0}]".to_owned(),
+            "500",
+        ),
+        (format!("{}, {v1}", set("x-a", "5% %REQ(")), "v1"),
+        (format!("{}, {v1}", set("HOST", "a")), "500"),
+        (
+            format!(
+                "backendRefs: [{{name: v1, port: 80, {}}}, {{name: v1, port: 80}}]",
+                set("x-a", "1")
+            ),
+            "v1",
+        ),
+        (
+            format!(
+                "matches: [{{headers: [{{name: X-A, value: '1'}}, {{name: x-a, value: '2'}}]}}], {v1}"
+            ),
+            "v1",
+        ),
+        (
+            format!(
+                "matches: [{{headers: [{{name: x-a, type: RegularExpression, value: '(?=a)'}}]}}], {v1}"
+            ),
+            "v3",
+        ),
+        (
+            format!("matches: [{{path: {{type: RegularExpression, value: ''}}}}], {v1}"),
+            "v3",
+        ),
+        (
+            format!("timeouts: {{backendRequest: {longest}}}, {v1}"),
+            "v1",
+        ),
+        (
+            format!(
+                "timeouts: {{backendRequest: {longest}}}, retry: {{attempts: 2147483647, backoff: {longest}}}, {v1}"
+            ),
+            "v1",
+        ),
+        (format!("filters: [{{type: CORS, cors: {{}}}}], {v1}"), "v1"),
+    ];
+    let twice = "parentRefs: [{name: edge}, {name: edge, namespace: ns}]";
+    let mut documents = vec![
+        gateway(HTTP),
+        route("any", "", &[prefix("/", "v3")]),
+        object("GRPCRoute", "empty", "{}"),
+        object("GRPCRoute", "no-rules", &format!("{{{twice}}}")),
+    ];
+    for (n, (rule, _)) in cases.iter().enumerate() {
+        let hostnames = format!("hostnames: [h{n}.com, h{n}.com, 10.0.0.{n}]");
+        let spec = format!("{{{twice}, {hostnames}, rules: [{{{rule}}}]}}");
+        documents.push(object("HTTPRoute", &format!("r{n}"), &spec));
+    }
+    let mut served = ServedGateway::start(&documents);
+    for (n, (_, expected)) in cases.iter().enumerate() {
+        served.check(&[
+            (&format!("http://h{n}.com/ x-a=1"), expected),
+            (&format!("http://10.0.0.{n}/ x-a=1"), expected),
+        ]);
     }
 }

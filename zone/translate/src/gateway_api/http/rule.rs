@@ -32,12 +32,17 @@ pub(super) fn translate(
     let grpc = route.kind == RouteKind::Grpc;
     let source = |field: &str| route.resource.field(format!("spec.rules[{index}].{field}"));
     if rule.backends.is_empty() {
-        if rule.cors.is_some() {
+        let cors = "the CORS filter has no effect on a rule without backends: add the headers with a ResponseHeaderModifier";
+        let mirror = "a RequestMirror filter has no effect on a rule without backends: remove it, or add a backend";
+        let ineffective = [
+            rule.cors.is_some().then_some(cors),
+            (!rule.mirrors.is_empty()).then_some(mirror),
+        ];
+        for reason in ineffective.into_iter().flatten() {
             let location = DiagnosticLocation {
                 xds_name: context.table,
                 resource: &route.resource.key(),
             };
-            let reason = "the CORS filter has no effect on a rule without backends: add the headers with a ResponseHeaderModifier";
             report.note(location, source("filters").field, reason);
         }
         return ir::Rule {

@@ -179,7 +179,7 @@ impl HostTable {
 }
 
 /// Returns the hostnames that match all requests for `domain`, from `domain` itself to `*`.
-fn covering(domain: &str) -> impl Iterator<Item = String> {
+pub(super) fn covering(domain: &str) -> impl Iterator<Item = String> {
     let name = domain.strip_prefix("*.").unwrap_or(domain);
     let parents = name.match_indices('.');
     let parents = parents.map(move |(dot, _)| format!("*{}", &name[dot..]));
