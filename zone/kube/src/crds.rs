@@ -20,7 +20,7 @@ use serde_json::json;
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Config, GlobalSecret, KubernetesService, Secret};
 use torii_resource::registry;
-use torii_resource::{Kind as _, Scope};
+use torii_resource::{Kind as _, KindEntry, Scope};
 
 use crate::gateway_instance::GatewayInstance;
 use crate::gateway_provisioner::GatewayParameters;
@@ -156,7 +156,8 @@ fn columns(kind: &Descriptor) -> Vec<CustomResourceColumnDefinition> {
     }
     let accepted = r#".status.conditions[?(@.type=="Accepted")].status"#;
     columns.push(column("Accepted", "string", accepted));
-    if !kind.is_json() {
+    if !kind.is_json() || registry::by_name(kind.name).is_some_and(KindEntry::is_target_ref_policy)
+    {
         let reason = r#".status.conditions[?(@.type=="Served")].reason"#;
         columns.push(column("Served", "string", ".status.served"));
         columns.push(column("Reason", "string", reason));

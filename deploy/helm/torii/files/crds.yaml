@@ -1261,6 +1261,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1349,6 +1355,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -1617,6 +1629,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -2658,6 +2676,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -2746,6 +2770,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -2925,6 +2955,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -3015,6 +3051,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -3285,6 +3327,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -3373,6 +3421,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -3463,6 +3517,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -3551,6 +3611,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -3730,6 +3796,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -3818,6 +3890,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -3908,6 +3986,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -3997,6 +4081,12 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -4085,6 +4175,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
+      type: string
+    - jsonPath: .status.served
+      name: Served
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Served")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age

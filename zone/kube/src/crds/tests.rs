@@ -71,6 +71,15 @@ fn crd_scope_and_mesh_field_match_kind() {
 }
 
 #[test]
+fn target_ref_policies_have_served_column() {
+    let has_column = |kind: &str| {
+        let columns = &crd_for(kind)["spec"]["versions"][0]["additionalPrinterColumns"];
+        columns.to_string().contains(".status.served")
+    };
+    assert!(has_column("MeshHTTPRoute") && !has_column("HostnameGenerator"));
+}
+
+#[test]
 fn yaml_output_parses_to_same_crds() {
     let parsed: Vec<CustomResourceDefinition> = serde_saphyr::from_multiple(&to_yaml()).unwrap();
     assert_eq!(parsed, super::definitions());
