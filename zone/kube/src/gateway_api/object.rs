@@ -18,6 +18,7 @@ use super::backend_service::{SliceEndpoints, service_ports};
 use super::key::WatchedKind;
 use super::references::{self, items};
 use super::selection::ObjectLinks;
+use crate::proxy::READINESS_PORT;
 
 /// The control plane that a controller writes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,5 +194,7 @@ fn listener_ports(kind: WatchedKind, spec: &Value, status: &Value) -> Vec<Gatewa
             is_udp: listener["protocol"] == "UDP",
         })
     });
-    ports.collect()
+    // The zone refuses such a listener, and the Service must not expose the probes.
+    let is_probe = |port: &GatewayPort| !port.is_udp && i32::from(port.number) == READINESS_PORT;
+    ports.filter(|port| !is_probe(port)).collect()
 }

@@ -240,6 +240,16 @@ fn listener_set_opens_only_accepted_ports() {
 }
 
 #[test]
+fn probe_port_is_exposed_only_for_udp() {
+    let mut cache = cluster(SyncTarget::Zone);
+    let spec = "{ gatewayClassName: torii, listeners: [{ port: 9902, protocol: TCP }, { port: 9902, protocol: UDP }] }";
+    put_with(&mut cache, Kind::Gateway, "a/edge", spec, json!({}));
+    let gateway = cache.take_changes().definitions.pop_first().unwrap();
+    let ports = cache.definition(&gateway).unwrap().ports;
+    assert_eq!(Vec::from_iter(ports.iter().map(|it| it.is_udp)), [true]);
+}
+
+#[test]
 fn route_status_replaces_only_own_entries_for_its_generation() {
     let (mut cache, route) = (cluster(SyncTarget::Zone), key(Kind::HttpRoute, "a/route"));
     let entry =
