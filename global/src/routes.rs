@@ -41,6 +41,7 @@ use crate::status::gossip::SharedStatus;
 use crate::status::out_of_scope;
 use crate::status::propagation::propagation_status;
 use crate::status::raft::{raft_timing, read_problem};
+use crate::status::unserved::UnservedCache;
 use crate::zones;
 
 /// Default and maximum duration of a propagation stream.
@@ -61,6 +62,7 @@ pub(crate) struct GlobalRouteState {
     pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
     /// Blocked work of the reconcilers.
     pub(crate) reconcile_status: ReconcileStatus,
+    pub(crate) unserved: UnservedCache,
 }
 
 /// Returns the OpenAPI document of a global node.
@@ -344,12 +346,7 @@ impl GlobalRouteState {
         for problem in zones.iter_mut().flat_map(|zone| &mut zone.problems) {
             name_remote_ingress(problem, &view);
         }
-        // A resource that a zone has yet to store is not late.
         let stored_everywhere = zones.iter().map(|zone| (zone.epoch, zone.revision)).min();
-        let declared = problems::gateway_resources(&view).filter(|resource| {
-            let written = (view.epoch(), resource.modified.revision.0);
-            stored_everywhere.is_none_or(|stored| written <= stored)
-        });
         let (expirations, mut problems) = expiry::report(
             &self.expiring_credentials(caller_token, &zones),
             clock::now(),
@@ -383,7 +380,7 @@ impl GlobalRouteState {
             problems,
             expirations,
         }
-        .evaluate(declared)
+        .evaluate_with(|gateways| self.unserved.problems(&view, stored_everywhere, gateways))
     }
 }
 

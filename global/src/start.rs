@@ -240,6 +240,7 @@ pub async fn run(
         initial_ca_pem: node_dir.ca_pem.clone(),
         certificates,
         reconcile_status,
+        unserved: crate::status::unserved::UnservedCache::default(),
     });
     let hooks = GlobalAdmissionHooks::new(shared.clone(), store.members());
     let api = Api::new(store.clone(), Mode::Global, keys, server_info)

@@ -14,6 +14,7 @@ use torii_store::{Error, Store, StoreConfig, UnreachableVoter};
 use super::{GlobalRouteState, propagation_updates, to_node_problems};
 use crate::status::aggregate::Connection;
 use crate::status::gossip::SharedStatus;
+use crate::status::unserved::UnservedCache;
 
 fn report(revision: u64, pending: bool) -> ZoneReport {
     ZoneReport {
@@ -50,6 +51,7 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
         initial_ca_pem: String::new(),
         certificates: tokio::sync::watch::Sender::default().subscribe(),
         reconcile_status: ReconcileStatus::default(),
+        unserved: UnservedCache::default(),
     }
 }
 

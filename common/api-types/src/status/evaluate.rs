@@ -19,7 +19,21 @@ impl Status {
     ///
     /// `declared` are the MeshGateways and routes that some gateway in `zones` should serve by now.
     #[must_use]
-    pub fn evaluate<'a>(mut self, declared: impl IntoIterator<Item = &'a Resource>) -> Self {
+    pub fn evaluate<'a>(self, declared: impl IntoIterator<Item = &'a Resource>) -> Self {
+        self.evaluate_with(|gateways| {
+            let scopes = declared.into_iter().map(ResourceScope::new);
+            let unserved = scopes.filter_map(|scope| scope.unserved(&gateways));
+            unserved.collect()
+        })
+    }
+
+    /// Like [`Self::evaluate`], for a caller that caches the results of [`ResourceScope::unserved`].
+    /// `unserved` gets the zones, reduced to what these results depend on.
+    #[must_use]
+    pub fn evaluate_with(
+        mut self,
+        unserved: impl FnOnce(Vec<ReportedZone>) -> Vec<ReportedProblem>,
+    ) -> Self {
         let mut problems = std::mem::take(&mut self.problems);
         let control_plane = |severity, reason| ReportedProblem {
             severity,
@@ -55,9 +69,7 @@ impl Status {
         }
         // A zone that does not report might serve any of them.
         if is_local || self.zones.iter().all(ReportedZone::reports_proxies) {
-            let gateways = distinct_gateways(&self.zones);
-            let scopes = declared.into_iter().map(ResourceScope::new);
-            problems.extend(scopes.filter_map(|scope| scope.unserved(&gateways)));
+            problems.extend(unserved(distinct_gateways(&self.zones)));
         }
         for problem in &mut problems {
             problem.mesh = mesh_of(&problem.resource).to_owned();
