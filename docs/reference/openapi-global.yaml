@@ -14134,7 +14134,7 @@ paths:
           type: string
       - name: route
         in: query
-        description: Includes only routes with this resource name.
+        description: Includes only routes with one of these resource names, separated by commas.
         required: false
         schema:
           type: string
@@ -14214,7 +14214,7 @@ paths:
           type: string
       - name: route
         in: query
-        description: Includes only routes with this resource name.
+        description: Includes only routes with one of these resource names, separated by commas.
         required: false
         schema:
           type: string

@@ -13569,7 +13569,7 @@ paths:
           type: string
       - name: route
         in: query
-        description: Includes only routes with this resource name.
+        description: Includes only routes with one of these resource names, separated by commas.
         required: false
         schema:
           type: string
@@ -13649,7 +13649,7 @@ paths:
           type: string
       - name: route
         in: query
-        description: Includes only routes with this resource name.
+        description: Includes only routes with one of these resource names, separated by commas.
         required: false
         schema:
           type: string

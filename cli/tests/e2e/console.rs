@@ -328,27 +328,72 @@ async fn admin_sees_no_secret_and_markup_as_text() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn stream_follows_writes_until_token_is_revoked() {
+async fn streams_follow_writes_until_token_is_revoked() {
     let playground = start().await;
     let reader = Browser::logged_in(&playground, "jo", "readers").await;
-    let mut stream = reader
-        .events(&format!("/gui/resource{ROUTE}"))
-        .send()
-        .await
-        .unwrap();
-    read_until(&mut stream, "event: page").await;
+    let mut streams = Vec::new();
+    // A live page and a static one.
+    for path in [&format!("/gui/resource{ROUTE}"), "/gui/explain"] {
+        streams.push(reader.events(path).send().await.unwrap());
+    }
+    read_until(&mut streams[0], "event: page").await;
     playground
         .apply(&torii_local::route_with_header("x-live", "one"))
         .await
         .unwrap();
-    read_until(&mut stream, "x-live").await;
+    read_until(&mut streams[0], "x-live").await;
+    let history = reader.page("/gui/history").await;
+    assert!(history.contains("default/edge-gateway-route"), "{history}");
+    assert!(!history.contains("GlobalSecret"), "{history}");
+
+    // One user cannot take every stream of the process.
+    loop {
+        let stream = reader.events("/gui/explain").send().await.unwrap();
+        if stream.status() == StatusCode::SERVICE_UNAVAILABLE {
+            break;
+        }
+        streams.push(stream);
+        assert!(streams.len() < 100);
+    }
+    let mut other = Browser::logged_in(&playground, "kim", "readers").await;
+    let mut other_stream = other.events("/gui/explain").send().await.unwrap();
+    assert_eq!(other_stream.status(), StatusCode::OK);
 
     playground
         .torii(&["tokens", "revoke", "--name", "jo"], "")
         .await
         .unwrap();
-    read_until(&mut stream, "event: ended").await;
-    assert_eq!(stream.chunk().await.unwrap(), None);
+    for stream in &mut streams {
+        read_until(stream, "event: ended").await;
+        assert_eq!(stream.chunk().await.unwrap(), None);
+    }
     assert_eq!(status(reader.get("/gui")).await, StatusCode::SEE_OTHER);
+
+    // Another user's session lasts until its browser logs in again.
+    other.page("/gui").await;
+    let link = playground.torii(&["console", "--no-browser"], "").await;
+    let link = link.unwrap();
+    let code = ("code", link.trim().split_once('#').unwrap().1);
+    other.log_in(code).await;
+    read_until(&mut other_stream, "event: ended").await;
+    playground.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn edit_of_deleted_resource_is_refused_and_kept() {
+    let playground = start().await;
+    let admin = Browser::logged_in(&playground, "kim", "mesh-system:admin").await;
+    let etag = format!("\"{}\"", revision(&playground).await);
+    let delete = ["delete", "meshgatewayroute", "edge-gateway-route"];
+    playground.torii(&delete, "").await.unwrap();
+    let text = torii_local::route_with_header("x-mine", "one");
+    for action in ["review", "apply"] {
+        let fields = [("text", &*text), ("etag", &etag), ("action", action)];
+        let request = admin.post(&format!("/gui/edit{ROUTE}"), &fields);
+        let response = request.send().await.unwrap();
+        assert_eq!(response.status(), StatusCode::CONFLICT, "{action}");
+        let page = response.text().await.unwrap();
+        assert!(page.contains("someone deleted") && page.contains("x-mine"));
+    }
     playground.stop().await;
 }

@@ -49,7 +49,7 @@ pub struct TrafficQuery {
     pub gateway: Option<String>,
     /// Includes only this zone.
     pub zone: Option<String>,
-    /// Includes only routes with this resource name.
+    /// Includes only routes with one of these resource names, separated by commas.
     pub route: Option<String>,
     /// Returns a row for each zone instead of their sum.
     #[param(required = false)]

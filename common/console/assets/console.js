@@ -100,6 +100,8 @@ function followPage() {
     else if (isLost) show();
   }, 1000);
   document.addEventListener("visibilitychange", open);
+  // Otherwise the event `ended` would replace the response to the logout.
+  $("#logout").addEventListener("submit", close);
   open();
 }
 
@@ -154,6 +156,8 @@ addEventListener("DOMContentLoaded", () => {
   if ("stream" in document.body.dataset) followPage();
   if ($("#login")) startLogin($("#login"));
   if ($("#editor")) startEditor($("#editor"));
+  // The next user of this tab must not see the draft.
+  $("#logout")?.addEventListener("submit", () => sessionStorage.removeItem("draft"));
   // A stored edit leads from the editor to its revision.
   if (location.pathname === "/gui/revision" && document.referrer.includes("/gui/edit")) sessionStorage.removeItem("draft");
 });

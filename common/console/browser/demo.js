@@ -4,6 +4,7 @@
 const { execFile, spawn } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
+const http = require("node:http");
 const os = require("node:os");
 const path = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -25,6 +26,25 @@ async function waitUntil(description, check) {
   throw Error(`timed out waiting until ${description}`);
 }
 
+/** Sends a request for the demo's hostname, and returns the status or, without a response, 0. */
+function get(host, port, path) {
+  return new Promise((resolve) => {
+    const options = { host, port, path, headers: { host: "foo.example.com" }, signal: AbortSignal.timeout(TIMEOUT_MS) };
+    http.get(options, (response) => resolve(response.resume().statusCode)).on("error", () => resolve(0));
+  });
+}
+
+/** Returns the Dataplane of a builtin gateway. */
+function gatewayProxy(name, address, tags = { "kuma.io/service": "edge-gateway" }, mesh = "default") {
+  return { type: "Dataplane", mesh, name, networking: { address, gateway: { type: "BUILTIN", tags } } };
+}
+
+/** Returns the Dataplane of a service. */
+function serviceProxy(name, address, service, inbound, mesh = "default") {
+  const tags = { "kuma.io/service": service, "kuma.io/protocol": "http" };
+  return { type: "Dataplane", mesh, name, networking: { address, inbound: [{ ...inbound, tags }] } };
+}
+
 /** Returns a MeshGatewayRoute of the demo's gateway. */
 function route(name, rules) {
   const selectors = [{ match: { "kuma.io/service": "edge-gateway" } }];
@@ -37,11 +57,18 @@ function rule(prefix, weights = { [SERVICE]: 1 }, match = {}) {
   return { matches: [{ path: { match: "PREFIX", value: prefix }, ...match }], backends };
 }
 
+/** Stops processes and waits until they have exited. */
+function stopAll(children) {
+  const running = children.filter((child) => child.exitCode === null && child.signalCode === null);
+  return Promise.all(running.map((child) => child.kill() && once(child, "exit")));
+}
+
 class Demo {
   static async start() {
     const demo = new Demo();
     demo.dir = fs.mkdtempSync(path.join(os.tmpdir(), "torii-console-"));
     demo.children = [];
+    demo.niceness = 0;
     demo.output = "";
     const child = demo.spawn(["demo", "--net", NET, "--dir", path.join(demo.dir, "demo")], "pipe");
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (demo.output += data));
@@ -56,11 +83,43 @@ class Demo {
     return demo;
   }
 
-  /** Starts a `torii` process that ends with the demo. */
+  /** Starts a `torii` process that ends with the demo, at the priority `this.niceness`. */
   spawn(args, stdio = "ignore") {
-    const child = spawn(BINARY, args, { stdio });
+    const child = spawn("nice", ["-n", this.niceness, BINARY, ...args], { stdio });
     this.children.push(child);
     return child;
+  }
+
+  /** Returns the path of a file in a zone's data directory. */
+  zoneFile(zone, name) {
+    return path.join(this.dir, "demo/data", zone, name);
+  }
+
+  /** Starts a zone and waits until it is ready. */
+  async startZone(name, address) {
+    const token = path.join(this.dir, `${name}.token`);
+    fs.writeFileSync(token, await this.torii(["generate", "zone-token", "--zone", name]), { mode: 0o600 });
+    const zone = this.spawn([
+      ...["zone", "run", "--name", name, "--address", address, "--data-dir", this.zoneFile(name, ""), "--token-file", token],
+      ...["--global-address", `grpcs://127.0.${NET}.11:5685`, "--global-ca-file", path.join(this.dir, "demo/global/ca.crt")],
+    ]);
+    await waitUntil(`zone ${name} is ready`, () => {
+      if (zone.exitCode !== null) throw Error(`zone ${name} exited with ${zone.exitCode}`);
+      return get(address, 5680, "/ready").then((status) => status === 200);
+    });
+  }
+
+  /** Starts the Envoy of a Dataplane or ZoneIngress that has the address of its zone. */
+  async startProxy(zone, resource) {
+    const [file, token, directory] = ["json", "token", "work"].map((suffix) => path.join(this.dir, `${resource.name}.${suffix}`));
+    fs.writeFileSync(file, JSON.stringify(resource));
+    const kind = resource.type === "Dataplane" ? ["dataplane-token", "--dataplane-file", file] : ["zone-token", "--zone", zone, "--scope", "ingress"];
+    fs.writeFileSync(token, await this.torii(["generate", ...kind]), { mode: 0o600 });
+    return this.spawn([
+      ...["dp", "run", "--dns-enabled=false", "--concurrency", "1", "--drain-time", "1s", "--work-dir", directory],
+      ...["--cp-address", `https://${resource.networking.address}:5678`, "--ca-cert-file", this.zoneFile(zone, "ca.crt")],
+      ...["--dataplane-file", file, "--dataplane-token-file", token],
+    ]);
   }
 
   /** Runs a command as the global admin, or with another context file, and returns its output. */
@@ -115,10 +174,9 @@ class Demo {
 
   async stop() {
     await this.browser.close();
-    const running = this.children.filter((child) => child.exitCode === null && child.signalCode === null);
-    await Promise.all(running.map((child) => child.kill() && once(child, "exit")));
+    await stopAll(this.children);
     fs.rmSync(this.dir, { recursive: true });
   }
 }
 
-module.exports = { Demo, GATEWAY, NET, SERVICE, TIMEOUT_MS, route, rule, waitUntil };
+module.exports = { Demo, GATEWAY, NET, SERVICE, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil };

@@ -1,20 +1,18 @@
 // `make screenshot`: writes the README's picture of the console to the path in the first argument.
 "use strict";
 
-const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Demo, GATEWAY, NET } = require("./demo.js");
+const { Demo, GATEWAY, NET, get } = require("./demo.js");
 
 /** How long the charts collect traffic. */
-const TRAFFIC_MS = 90000;
+const TRAFFIC_MS = 60000;
 
 async function main() {
   const demo = await Demo.start();
   const page = await demo.logIn(demo.link, { viewport: { width: 1360, height: 900 }, deviceScaleFactor: 1.5 });
   await demo.addRoutes();
   for (let sent = 0, end = Date.now() + TRAFFIC_MS; Date.now() < end; sent++) {
-    const [host, path] = [`127.0.${NET}.${21 + (sent % 2)}`, sent % 9 ? "/checkout" : "/cart"];
-    http.get({ host, port: 8080, path, headers: { host: "foo.example.com" } }, (response) => response.resume());
+    get(`127.0.${NET}.${21 + (sent % 2)}`, 8080, sent % 9 ? "/checkout" : "/cart");
     await sleep(50 + 25 * Math.sin(sent / 90));
   }
   await page.goto(GATEWAY);

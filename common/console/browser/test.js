@@ -8,10 +8,11 @@ const http = require("node:http");
 const path = require("node:path");
 const { after, afterEach, before, describe, it } = require("node:test");
 const axe = require("axe-core");
-const { Demo, GATEWAY, NET, SERVICE, route, rule, waitUntil } = require("./demo.js");
+const { Demo, GATEWAY, NET, SERVICE, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil } = require("./demo.js");
 
 const SCREENSHOTS = process.env.TORII_SCREENSHOTS ?? path.join(__dirname, "../../../target/console");
 const ROUTE = "?kind=MeshGatewayRoute&mesh=default&name=shop";
+const [EAST, WEST] = [21, 22].map((host) => `127.0.${NET}.${host}`);
 const MARKUP = "<img src=x onerror=alert(1)>";
 
 let demo, page;
@@ -43,6 +44,12 @@ const see = (text, scope = page) => scope.getByText(text).filter({ visible: true
 const press = (name, scope = page) => scope.getByRole("button", { name, exact: true }).click();
 const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
 const stored = () => demo.torii(["get", "meshgatewayroute", "shop", "-o", "yaml"]);
+
+/** Sends requests until the row of a route on the Gateway page has figures. */
+async function seeTraffic(condition, ...request) {
+  const latency = page.locator("table.routes tr", { hasText: condition }).getByText(/ ms$/);
+  await waitUntil(`${condition} has traffic`, async () => (await get(...request)) === 200 && latency.isVisible());
+}
 
 async function edit(from, to) {
   const editor = page.getByRole("textbox", { name: "YAML" });
@@ -99,6 +106,14 @@ describe("console", () => {
       await inspect(name);
     });
   }
+
+  it("leads back from an unknown address", async () => {
+    await page.goto("/gui/meshes/default");
+    await expectStatus(404);
+    await inspect("not-found");
+    await follow("Go to Overview");
+    await see("Raft members");
+  });
 
   it("explains a request", async () => {
     await page.goto("/gui/explain");
@@ -189,31 +204,84 @@ describe("console", () => {
     const spec = { targetRef: { kind: "MeshGateway", name: "edge-gateway" }, to: [{ targetRef: { kind: "Mesh" }, rules }] };
     await page.goto(GATEWAY);
     await demo.apply([{ type: "MeshHTTPRoute", mesh: "default", name: "modern", spec }], []);
-    await see("prefix /modern", page.locator("table.routes"));
+    await seeTraffic("prefix /modern", EAST, 8080, "/modern");
+    await inspect("gateway-meshhttproute");
+    await page.locator("table.routes").getByRole("link", { name: "modern" }).click();
+    await follow("Affects");
+    await see("default/gateway-west");
     await demo.torii(["delete", "meshhttproute", "modern"]);
   });
 
-  it("shows the routes of a Gateway", async () => {
-    const object = (kind, spec) => ({ apiVersion: "gateway.networking.k8s.io/v1", kind, metadata: { name: "web", namespace: "shop" }, spec });
-    const rules = [{ matches: [{ path: { value: "/old" } }], filters: [{ type: "RequestRedirect", requestRedirect: { hostname: "example.com" } }] }];
+  it("shows, explains and edits the routes of a Gateway", async () => {
+    const object = (kind, spec) => ({ apiVersion: "gateway.networking.k8s.io/v1", kind, metadata: { name: "web", namespace: "kuma-demo" }, spec });
+    const rules = [
+      { matches: [{ path: { value: "/old" } }], filters: [{ type: "RequestRedirect", requestRedirect: { hostname: "example.com" } }] },
+      { matches: [{ path: { value: "/app" } }], backendRefs: [{ name: "demo-app", port: 5000 }] },
+    ];
     const gateway = object("Gateway", { gatewayClassName: "torii-global", listeners: [{ name: "http", port: 8081, protocol: "HTTP" }] });
-    await demo.apply([gateway, object("HTTPRoute", { parentRefs: [{ name: "web" }], hostnames: ["shop.example.com"], rules })], []);
-    const tags = { "torii.io/gateway": "shop/web", "kuma.io/service": "web_shop_gateway" };
-    const networking = { address: `127.0.${NET}.22`, gateway: { type: "BUILTIN", tags } };
-    const west = path.join(demo.dir, "demo/data/west/context.yaml");
-    await demo.torii(["apply", "-f", "-"], JSON.stringify({ type: "Dataplane", mesh: "default", name: "web", networking }), west);
+    await demo.apply([gateway, object("HTTPRoute", { parentRefs: [{ name: "web" }], hostnames: ["foo.example.com"], rules })], []);
+    const tags = { "torii.io/gateway": "kuma-demo/web", "kuma.io/service": "web_kuma-demo_gateway" };
+    const proxy = await demo.startProxy("west", gatewayProxy("web", WEST, tags));
     await page.goto("/gui/gateways");
-    await page.getByRole("link", { name: "web.shop" }).click();
-    await see("prefix /old", page.locator("table.routes"));
+    await page.getByRole("link", { name: "web.kuma-demo" }).click();
+    await seeTraffic("prefix /app", WEST, 8081, "/app");
     await inspect("gateway-api");
-    await page.locator("table.routes").getByRole("link", { name: "web.shop" }).click();
+    const gatewayUrl = page.url();
+    await follow("Explain");
+    await page.getByLabel("URL").fill("http://foo.example.com:8081/old");
+    await page.getByLabel("Gateway").selectOption({ index: 1 });
+    await press("Explain");
+    await see("The gateway responds with 302");
+    await page.goto(gatewayUrl);
+    await page.locator("table.routes").getByRole("link", { name: "web.kuma-demo" }).first().click();
     await follow("Edit");
     await edit("/old", "/older");
     await press("Review changes");
     await press("Apply");
-    await page.getByRole("link", { name: "Undo" }).waitFor();
-    await demo.torii(["delete", "dataplane", "web"], "", west);
-    for (const kind of ["httproute", "gateway"]) await demo.torii(["delete", kind, "web.shop"]);
+    await see("Served everywhere");
+    assert.equal(await get(WEST, 8081, "/older"), 302);
+    await stopAll([proxy]);
+    for (const kind of ["httproute", "gateway"]) await demo.torii(["delete", kind, "web.kuma-demo"]);
+  });
+
+  it("shows ingresses, tunnels, cross-mesh gateways and certificates", async () => {
+    const selectors = [{ match: { "kuma.io/service": "storefront" } }];
+    const listeners = [{ port: 8096, protocol: "HTTP", crossMesh: true, hostname: "shop.mesh" }, { port: 8095, protocol: "HTTP" }];
+    await demo.apply([
+      { type: "Mesh", name: "shop", mtls: { enabledBackend: "ca", backends: [{ name: "ca", type: "builtin" }] } },
+      { type: "MeshGateway", mesh: "shop", name: "storefront", selectors, conf: { listeners } },
+      { ...route("shelf", [rule("/", { shelf: 1 })]), mesh: "shop", selectors },
+    ], []);
+    await page.goto("/gui");
+    await see("no gateway serves it");
+    const ingress = (name, labels, networking) => ({ type: "ZoneIngress", name, labels, networking: { port: 10011, ...networking } });
+    const proxies = await Promise.all([
+      demo.startProxy("west", ingress("hub", { "torii.io/tunnel-port": "9000" }, { address: WEST, advertisedAddress: WEST, advertisedPort: 10011 })),
+      demo.startProxy("east", ingress("branch", { "torii.io/tunnel-target-zone": "west" }, { address: EAST })),
+      demo.startProxy("east", serviceProxy("shelf", EAST, "shelf", { port: 5201, servicePort: 5000, serviceAddress: EAST }, "shop")),
+      demo.startProxy("west", gatewayProxy("storefront", WEST, selectors[0].match, "shop")),
+    ]);
+    await waitUntil("a request passes the tunnel", async () => (await get(WEST, 8095, "/")) === 200);
+    await page.getByText("no gateway serves it").first().waitFor({ state: "hidden" });
+    await inspect("overview-two-gateways");
+    await page.goto("/gui/topology");
+    for (const text of ["reverse tunnel to west", `${WEST}:10011`, "shop.mesh", "cross-mesh"]) await see(text);
+    await inspect("topology-ingresses");
+    await page.goto("/gui/gateway?mesh=shop&name=storefront");
+    await see("shelf", page.locator("table.routes"));
+    await inspect("gateway-cross-zone");
+    await page.goto("/gui/zone?name=west");
+    await page.getByRole("link", { name: "ZoneIngress/hub" }).click();
+    await follow("Configuration and certificates");
+    await page.locator("summary", { hasText: "Listener" }).first().waitFor();
+    await page.goto("/gui/proxy/config?zone=east&id=shop/shelf&q=privateKey");
+    await see(/in \d+ (hours|days|years)/, page.locator(".card", { hasText: "Issuer" }));
+    // A key in PEM, as text or in base64.
+    assert.doesNotMatch(await page.content(), /PRIVATE KEY|UFJJVkFURSBLRV|BSSVZBVEUgS0VZ|QUklWQVRFIEtFW/);
+    await inspect("proxy-certificates");
+    await stopAll(proxies);
+    await demo.torii(["delete", "meshgatewayroute", "shelf", "--mesh", "shop"]);
+    await demo.torii(["delete", "meshgateway", "storefront", "--mesh", "shop"]);
   });
 
   it("shows Envoy's rejection as text", async () => {
@@ -229,10 +297,21 @@ describe("console", () => {
     await see("Serving", page.locator(".title"));
   });
 
+  it("marks the route and the backend of a killed application", async () => {
+    await page.goto(GATEWAY);
+    process.kill(demo.pid("app-east"), "SIGKILL");
+    await waitUntil("both are marked", async () => {
+      await Promise.all(Array.from({ length: 10 }, () => get(EAST, 8080, "/")));
+      return (await page.locator(".node.bad").count()) === 2;
+    });
+    await inspect("gateway-failing");
+  });
+
   it("shows a killed gateway fail and recover", async () => {
     await page.goto("/gui");
     process.kill(demo.pid("gateway-east"), "SIGKILL");
     await see("Disconnected", page.locator("[data-zone=east] .cell.bad"));
+    assert.equal(await page.locator(".cell.bad .rate").count(), 0);
     await inspect("overview-gateway-down");
     await see("Serving", page.locator("[data-zone=east] .cell.good"));
   });
@@ -260,6 +339,10 @@ describe("console", () => {
     }, `/gui/resource/delete${ROUTE}`);
     assert.equal(status, 403);
     await stored();
+    await demo.apply([route("recent", [rule("/recent")])]);
+    await reader.getByRole("link", { name: "History" }).click();
+    await see("MeshGatewayRoute default/recent", reader);
+    await inspect("history-read-only", reader);
     await demo.torii(["tokens", "revoke", "--name", "jo"]);
     await reader.getByLabel("User token").waitFor();
     await reader.close();
@@ -286,15 +369,20 @@ describe("console", () => {
     await stored();
   });
 
-  it("restores an edit after the session ends", async () => {
-    const token = await demo.torii(["generate", "user-token", "--name", "kim", "--group", "mesh-system:admin"]);
+  it("discards an edit on logout, and restores one after the session ends", async () => {
+    const logIn = async (name) => {
+      await page.getByLabel("User token").fill(await demo.torii(["generate", "user-token", "--name", name, "--group", "mesh-system:admin"]));
+      await press("Log in");
+    };
     await page.goto(`/gui/edit${ROUTE}`);
-    await edit("value: /checkout", "value: /unsaved");
+    await edit("value: /checkout", "value: /private");
     await press("Log out");
-    await page.getByLabel("User token").fill(token);
-    await press("Log in");
+    await logIn("kim");
     await page.getByRole("heading", { name: "Overview" }).waitFor();
     await page.goto(`/gui/edit${ROUTE}`);
+    await edit("value: /checkout", "value: /unsaved");
+    await demo.torii(["tokens", "revoke", "--name", "kim"]);
+    await logIn("lee");
     await see("Your unsaved edit was restored");
     assert.match(await page.getByRole("textbox", { name: "YAML" }).inputValue(), /\/unsaved/);
   });
@@ -315,8 +403,8 @@ describe("console", () => {
     try {
       await see(/last current \d+ seconds ago/);
       await inspect("connection-lost");
-      const link = await demo.torii(["console", "--no-browser"], "", path.join(demo.dir, "demo/data/west/context.yaml"));
-      assert.ok(link.startsWith(`https://127.0.${NET}.22:`), link);
+      const link = await demo.torii(["console", "--no-browser"], "", demo.zoneFile("west", "context.yaml"));
+      assert.ok(link.startsWith(`https://${WEST}:`), link);
       const zone = await demo.logIn(link, { ignoreHTTPSErrors: true });
       await inspect("overview-of-zone", zone);
       await zone.getByRole("link", { name: "edge-gateway" }).first().click();

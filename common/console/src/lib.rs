@@ -17,6 +17,7 @@ mod page;
 mod pages;
 mod rest;
 mod session;
+mod stream_limit;
 mod traffic;
 mod view;
 
@@ -29,15 +30,14 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{get, post};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
 use torii_resource::Mode;
 use tower_http::compression::CompressionLayer;
 
 use session::SessionStore;
+use stream_limit::StreamLimit;
 
-/// Maximum number of open event streams per process.
-const MAX_STREAMS: usize = 256;
 /// Maximum size of the login form in bytes. It is read before the client is authenticated.
 const MAX_LOGIN_BYTES: usize = 16 << 10;
 
@@ -48,7 +48,7 @@ type Subscribe = Arc<dyn Fn() -> BoxStream<'static, ()> + Send + Sync>;
 pub struct WebConsole {
     mode: Arc<Mode>,
     sessions: Arc<SessionStore>,
-    streams: Arc<Semaphore>,
+    streams: Arc<StreamLimit>,
     status_changes: Vec<Subscribe>,
 }
 
@@ -65,7 +65,7 @@ impl WebConsole {
         Self {
             mode: Arc::new(mode),
             sessions: Arc::default(),
-            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            streams: Arc::default(),
             status_changes: Vec::new(),
         }
     }

@@ -51,7 +51,7 @@ pub(crate) async fn serve_page(user: PageRequest, request: Request, next: Next) 
 }
 
 async fn open_stream(user: PageRequest, request: Request, next: Next) -> Response {
-    let Ok(permit) = user.console.streams.clone().try_acquire_owned() else {
+    let Some(permit) = user.console.streams.acquire(&user.session.user) else {
         return (StatusCode::SERVICE_UNAVAILABLE, "too many open pages").into_response();
     };
     // The API ends this stream when the token expires or is revoked, and on shutdown.

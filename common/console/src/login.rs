@@ -87,6 +87,8 @@ pub(crate) async fn log_in(
         .await
     {
         Ok(user) => {
+            // The browser forgets its previous session, so it could no longer log out of it.
+            end_session(&port, &cookies);
             let session = port.console.sessions.start(&user.name, &token);
             (
                 cookies.add(cookie(&port.console.mode, session)),
@@ -98,11 +100,15 @@ pub(crate) async fn log_in(
     }
 }
 
-pub(crate) async fn log_out(State(port): State<Port>, cookies: CookieJar) -> Response {
-    let mode = &port.console.mode;
-    if let Some(cookie) = cookies.get(&cookie_name(mode)) {
+fn end_session(port: &Port, cookies: &CookieJar) {
+    if let Some(cookie) = cookies.get(&cookie_name(&port.console.mode)) {
         port.console.sessions.end(cookie.value());
     }
+}
+
+pub(crate) async fn log_out(State(port): State<Port>, cookies: CookieJar) -> Response {
+    end_session(&port, &cookies);
+    let mode = &port.console.mode;
     (
         cookies.remove(cookie(mode, String::new())),
         Redirect::to("/gui/login"),

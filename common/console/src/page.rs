@@ -182,6 +182,7 @@ impl IntoResponse for ConsoleError {
         let title = self.status.canonical_reason().unwrap_or("Error");
         let page = ConsolePage {
             status: self.status,
+            actions: html! { a.button href="/gui" { "Go to Overview" } },
             ..ConsolePage::new(title, "", self.markup())
         };
         page.into_response()

@@ -16,6 +16,7 @@ use axum::Router;
 use axum::routing::get;
 
 use crate::Port;
+use crate::page::ConsoleError;
 
 /// Returns the routes that need a session.
 pub(crate) fn routes() -> Router<Port> {
@@ -40,4 +41,9 @@ pub(crate) fn routes() -> Router<Port> {
         .route("/gui/history", get(history::list))
         .route("/gui/revision", get(history::revision))
         .route("/gui/undo", get(history::confirm_undo).post(history::undo))
+        .route("/gui/{*unknown}", get(unknown))
+}
+
+async fn unknown() -> ConsoleError {
+    ConsoleError::not_found("the console has no page at this address")
 }

@@ -84,9 +84,21 @@ impl LocalRestClient {
         self.get("/who-am-i").await
     }
 
+    /// Returns the latest revision that this node has.
+    pub(crate) async fn revision(&self) -> Result<u64, ConsoleError> {
+        let request = Request::get("/meshes?size=1&consistency=stale");
+        let response = self.send(request, String::new()).await?;
+        revision_of(response.headers()).ok_or_else(|| ConsoleError::internal("no revision"))
+    }
+
     pub(crate) async fn status(&self) -> Result<Status, ConsoleError> {
         self.get("/torii/status").await
     }
+}
+
+/// Returns the revision that a response was read from, or that a write created.
+pub(crate) fn revision_of(headers: &HeaderMap) -> Option<u64> {
+    headers.get("x-torii-revision")?.to_str().ok()?.parse().ok()
 }
 
 async fn decode<T: DeserializeOwned>(response: Response) -> Result<T, ConsoleError> {

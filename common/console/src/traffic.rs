@@ -6,7 +6,10 @@ use torii_api_types::traffic::{OutcomeCounts, TrafficPoint, TrafficReport, Traff
 use crate::links;
 use crate::page::{ConsoleError, PageRequest};
 use crate::view::chart::{self, ChartSeries};
-use crate::view::widgets::{Tone, callout, time};
+use crate::view::widgets::{Tone, callout, count, time};
+
+/// The share of errors from which traffic is marked as failing, as in the alert ToriiGatewayErrors.
+const FAILING_PERCENT: f64 = 5.0;
 
 pub(crate) async fn read(
     request: &PageRequest,
@@ -42,6 +45,12 @@ pub(crate) fn current(row: Option<&TrafficRow>) -> Option<&TrafficRow> {
     row.filter(|row| !row.stale)
 }
 
+/// Returns a text such as `12.5% errors` if the current traffic of a row is failing.
+pub(crate) fn failure(row: Option<&TrafficRow>) -> Option<String> {
+    let share = error_percent(&current(row)?.recent);
+    (share >= FAILING_PERCENT).then(|| format!("{}% errors", figure(share)))
+}
+
 /// Renders the headers of [`cells`].
 pub(crate) fn headers() -> Markup {
     html! { th.number { "Req/s" } th.number { "Errors" } th.number { "p95" } }
@@ -52,7 +61,10 @@ pub(crate) fn cells(row: Option<&TrafficRow>) -> Markup {
     html! {
         @match row {
             Some(row) if !row.stale => {
-                td.number { (figure(row.rate)) }
+                td.number {
+                    (figure(row.rate))
+                    @if !row.stale_zones.is_empty() { small { (count(row.stale_zones.len(), "zone", "zones")) " unknown" } }
+                }
                 td.number.failing[row.recent.errors() > 0] { (figure(error_percent(&row.recent))) "%" }
                 td.number { @match row.latency { Some(latency) => { (figure(latency.p95_ms)) " ms" }, None => "–" } }
             }
@@ -96,6 +108,7 @@ pub(crate) fn tiles(report: &TrafficReport) -> Markup {
             ChartSeries {
                 class: "accent",
                 unit: "/s",
+                min_top: 1.0,
                 values: series(&|step| Some(sum(step, OutcomeCounts::requests) as f64 / seconds)),
             },
         ),
@@ -110,6 +123,7 @@ pub(crate) fn tiles(report: &TrafficReport) -> Markup {
             ChartSeries {
                 class: "bad",
                 unit: "%",
+                min_top: FAILING_PERCENT,
                 values: series(&|step| {
                     Some(percent(
                         sum(step, OutcomeCounts::errors),
@@ -128,6 +142,7 @@ pub(crate) fn tiles(report: &TrafficReport) -> Markup {
             ChartSeries {
                 class: "violet",
                 unit: "ms",
+                min_top: 1.0,
                 values: series(&|step| {
                     step.iter()
                         .filter_map(|point| Some(point.latency?.p95_ms))
@@ -186,7 +201,7 @@ pub(crate) fn outcomes(counts: &OutcomeCounts) -> Markup {
     let parts = parts.into_iter().filter(|(.., count)| *count > 0);
     let parts =
         parts.map(|(class, label, count)| (class, label, percent(count, counts.requests())));
-    chart::shares(&Vec::from_iter(parts))
+    chart::shares("Responses", &Vec::from_iter(parts))
 }
 
 #[cfg(test)]
@@ -203,6 +218,15 @@ mod tests {
             ..TrafficRow::default()
         };
         assert!(cells(Some(&row)).into_string().contains("unknown"));
+        let partial = TrafficRow {
+            stale_zones: vec!["east".to_owned()],
+            ..TrafficRow::default()
+        };
+        assert!(
+            cells(Some(&partial))
+                .into_string()
+                .contains("1 zone unknown")
+        );
         let report = TrafficReport {
             zones: vec![TrafficZone {
                 stale: true,

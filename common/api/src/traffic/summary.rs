@@ -124,8 +124,9 @@ fn add_gateway<'a>(
         }
         return;
     }
+    let routes = Vec::from_iter(query.route.iter().flat_map(|names| names.split(',')));
     for series in &gateway.series {
-        if query.route.is_some() && !selects(&query.route, RouteName::parse(&series.route).name) {
+        if !routes.is_empty() && !routes.contains(&RouteName::parse(&series.route).name) {
             continue;
         }
         let (listener, route, backend) = match query.level {
@@ -273,6 +274,8 @@ mod tests {
         let route = routes.rows[0].key.route.as_deref();
         assert_eq!(route, Some("HTTPRoute/shop/rule/0/match/0"));
         assert_eq!((routes.rows[0].rate, routes.omitted), (20.0, 1));
+        let named = answer(serde_json::json!({"level": "route", "route": "blog,other,shop"}));
+        assert_eq!(named.rows.len(), 2);
         let blog = answer(serde_json::json!({"level": "backend", "route": "blog", "byZone": true}));
         let rates = blog
             .rows

@@ -153,7 +153,7 @@ async fn process(
             Err(error) => error,
         }
     };
-    if error.status == StatusCode::PRECONDITION_FAILED
+    if [StatusCode::PRECONDITION_FAILED, StatusCode::NOT_FOUND].contains(&error.status)
         && let Some(conflict) = conflict(request, address, form).await
     {
         return Err(conflict);
@@ -243,11 +243,14 @@ async fn conflict(
     address: &ResourceAddress,
     form: &mut EditForm,
 ) -> Option<Feedback> {
-    let stored = address
-        .read(request, "")
-        .await
-        .ok()
-        .filter(|stored| stored.etag != form.etag)?;
+    let stored = match address.read(request, "").await {
+        Ok(stored) if stored.etag != form.etag => stored,
+        Err(error) if error.status == StatusCode::NOT_FOUND => {
+            let reason = "someone deleted this resource; to create it again, copy your text into a new resource";
+            return Some(invalid(StatusCode::CONFLICT, 0, reason.to_owned()));
+        }
+        _ => return None,
+    };
     let differences = html! {
         div.columns {
             (card("Their change", &html! { span.muted { "revision " (stored.etag.trim_matches('"')) } }, &code::diff(&form.base, &stored.yaml)))

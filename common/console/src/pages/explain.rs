@@ -225,10 +225,12 @@ fn step(title: &str, chosen: Option<&Choice>, others: &[Choice]) -> Markup {
                 h3 { (title) }
                 div {
                     @match chosen {
-                        Some(chosen) => p { strong { (chosen.name) } " " span.muted { (chosen.reason) } },
+                        Some(chosen) => p { strong { (chosen.name) } small { (chosen.reason) } },
                         None => p { strong { "Nothing matches" } },
                     }
-                    @for other in others.iter().take(MAX_CANDIDATES) { p.muted { "Not " (other.name) ": " (other.reason) } }
+                    @for other in others.iter().take(MAX_CANDIDATES) {
+                        div.loser { span.chip { "not chosen" } p { (other.name) small { (other.reason) } } }
+                    }
                     @if others.len() > MAX_CANDIDATES { p.muted { "and " (others.len() - MAX_CANDIDATES) " more" } }
                 }
             }

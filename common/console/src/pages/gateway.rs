@@ -6,13 +6,14 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 use torii_api_types::gateway_routes::GatewayRouteList;
 use torii_api_types::status::{ReportedProxy, Status};
+use torii_api_types::traffic::{RouteName, TrafficReport};
 use torii_resource::http_path::encode_segment;
 
 use super::routes::{self, RouteTraffic};
 use super::zone::proxy_table;
 use crate::fleet::{self, GatewayInstances};
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
-use crate::view::widgets::{self, PAGE_SIZE, badge, card, count, empty, paged, pager};
+use crate::view::widgets::{self, PAGE_SIZE, Tone, badge, card, count, empty, paged, pager};
 use crate::{links, traffic};
 
 const ROUTES_PER_PAGE: usize = 10;
@@ -71,28 +72,34 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     );
 
     let scope = [("mesh", &*mesh), ("gateway", &name), ("zone", &zone)];
-    let read = |extra| {
-        let (request, query) = (&request, [&scope[..], &[extra]].concat());
-        async move { traffic::read(request, &query).await }
+    let read = |extra: &[(&str, &str)]| {
+        let path = links::with_query("/torii/traffic", &[&scope[..], extra].concat());
+        let rest = &request.rest;
+        async move { rest.get::<TrafficReport>(&path).await }
     };
-    let mut totals = read(("history", "true")).await?;
+
+    // All proxies of a zone route alike. The healthiest one has the best view of the endpoints.
+    let source = proxies.iter().min_by_key(|(_, proxy)| {
+        let (tone, _) = fleet::proxy_state(proxy);
+        (tone == Tone::Unknown, tone)
+    });
+    let (source_zone, source) = *source
+        .ok_or_else(|| ConsoleError::not_found(format!("{name} has no proxy in zone {zone}")))?;
+    let list = read_routes(&request, source_zone, source).await;
+    // After the zone has responded, so that all figures are of the same moment.
+    let mut totals = read(&[("history", "true")]).await?;
     // The other zones have no traffic of this gateway that could be missing.
     totals
         .zones
         .retain(|zone| gateway.zones.contains_key(zone.name.as_str()));
-    let route_traffic = RouteTraffic {
-        listeners: read(("level", "listener")).await?.rows,
-        routes: read(("level", "route")).await?.rows,
-        backends: read(("level", "backend")).await?.rows,
-    };
-
-    // All proxies of a zone route alike. The healthiest one has the best view of the endpoints.
-    let source = proxies
-        .iter()
-        .min_by_key(|(_, proxy)| fleet::proxy_state(proxy).0);
-    let (source_zone, source) = *source
-        .ok_or_else(|| ConsoleError::not_found(format!("{name} has no proxy in zone {zone}")))?;
-    let list = read_routes(&request, source_zone, source).await;
+    let listed = list.iter().flat_map(|list| &list.routes);
+    let listed = Vec::from_iter(listed.map(|route| RouteName::parse(&route.id).name)).join(",");
+    let mut route_traffic = RouteTraffic::default();
+    if list.as_ref().is_ok_and(|list| !list.routes.is_empty()) {
+        route_traffic.listeners = read(&[("level", "listener")]).await?.rows;
+        route_traffic.routes = read(&[("level", "route"), ("route", &listed)]).await?.rows;
+        route_traffic.backends = read(&[("level", "backend")]).await?.rows;
+    }
     let definition = list.as_ref().ok().and_then(|list| list.gateway.as_ref());
     let titles = [
         format!("MeshGateway {mesh}/{name}"),

@@ -8,6 +8,7 @@ use torii_api_types::audit::AuditPage;
 use torii_api_types::batch::AppliedBatch;
 use torii_api_types::status::{PropagationStatus, ReportedZone};
 use torii_resource::audit::AuditRecord;
+use torii_resource::{Outcome, ResourceKey};
 
 use super::resource::to_revision;
 use crate::fleet::{self, StateLabel};
@@ -20,6 +21,10 @@ use crate::view::widgets::{self, PAGE_SIZE, Tone, badge, callout, card, empty, p
 const WINDOW: u64 = 1000;
 /// Number of windows that are searched for one page of the list.
 const MAX_WINDOWS: usize = 10;
+/// Number of revisions that are searched for one page of the list without the audit log.
+const MAX_REVISIONS_READ: u64 = 200;
+/// Number of resources that the list names for each revision.
+const MAX_CHANGES_LISTED: usize = 3;
 
 async fn audit(
     request: &PageRequest,
@@ -37,29 +42,24 @@ async fn audit(
 
 pub(super) async fn list(request: PageRequest) -> PageResult {
     let search = request.parameter("q");
-    let latest = request.rest.status().await?.revision;
+    let latest = request.rest.revision().await?;
     let lookup = html! {
         form.search action="/gui/revision" { input name="number" type="number" min="1" max=(latest) placeholder="Go to revision" aria-label="Go to revision" required; }
     };
-    if !request.can_write {
-        let advice = format!(
-            "The audit log names users and tokens. You can open any revision by its number, up to {latest}."
-        );
-        return Ok(ConsolePage {
-            actions: lookup,
-            ..ConsolePage::new(
-                "History",
-                "torii audit",
-                html! { section.card { (empty("Only administrators can list the history", &advice)) } },
-            )
-        });
-    }
     let is_all = request.parameter("by") == "all";
     let mut through = request
         .parameter("through")
         .parse()
         .unwrap_or(latest)
         .min(latest);
+    if !request.can_write {
+        let body = list_without_audit(&request, through).await?;
+        return Ok(ConsolePage {
+            actions: lookup,
+            is_static: true,
+            ..ConsolePage::new("History", "", body)
+        });
+    }
     let mut records = Vec::new();
     for _ in 0..MAX_WINDOWS {
         if through == 0 || records.len() > PAGE_SIZE {
@@ -91,17 +91,14 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
             @if records.is_empty() {
                 (empty("No changes found", "Each write creates a revision that you can inspect and undo here."))
             } @else {
-                table {
+                table.history {
                     thead { tr { th { "Revision" } th { "Changes" } th { "Author" } th.number { "Time" } } }
                     tbody {
                         @for record in records.iter().take(PAGE_SIZE) {
                             tr {
                                 th scope="row" { a href=(links::revision(record.revision.0)) { "Revision " (record.revision.0) } }
                                 td {
-                                    @for change in record.changes.iter().take(3) {
-                                        div { span.chip { (format!("{:?}", change.outcome)) } " " (widgets::shorten(&change.key.to_string(), 90)) }
-                                    }
-                                    @if record.changes.len() > 3 { small { "and " (record.changes.len() - 3) " more" } }
+                                    (changed_resources(record.changes.iter().map(|change| (change.outcome, change.key.to_string()))))
                                     (record.note)
                                 }
                                 td { (author(record)) }
@@ -111,13 +108,69 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
                     }
                 }
             }
-            @if older > 0 { div.pager { a.button href=(request.url_with("through", &older.to_string())) { "Older" } } }
+            (older_link(&request, older))
         }
     };
     Ok(ConsolePage {
         actions: lookup,
         ..ConsolePage::new("History", "torii audit", body)
     })
+}
+
+/// Lists the changed resources that the user can read. Only an administrator can read the audit log,
+/// which has the authors and times.
+async fn list_without_audit(request: &PageRequest, through: u64) -> Result<Markup, ConsoleError> {
+    let (mut found, mut older) = (Vec::new(), through);
+    while older > through.saturating_sub(MAX_REVISIONS_READ) && found.len() < PAGE_SIZE {
+        let path = format!("/torii/changes/{older}");
+        let changes = match request.rest.get::<AppliedBatch>(&path).await {
+            Err(error) if error.status == StatusCode::GONE => {
+                older = 0;
+                break;
+            }
+            changes => changes?.documents,
+        };
+        if !changes.is_empty() {
+            let named = changes.iter().map(|change| {
+                let key = ResourceKey::new(&change.r#type, &change.mesh, &change.name);
+                (change.outcome, key.to_string())
+            });
+            found.push((older, changed_resources(named)));
+        }
+        older -= 1;
+    }
+    Ok(html! {
+        section.card {
+            header { span.muted { "Only administrators see the authors and times." } }
+            @if found.is_empty() {
+                (empty("No changes found", "Each write creates a revision that you can inspect here."))
+            } @else {
+                table.history {
+                    thead { tr { th { "Revision" } th { "Changes" } } }
+                    tbody {
+                        @for (number, changes) in found {
+                            tr { th scope="row" { a href=(links::revision(number)) { "Revision " (number) } } td { (changes) } }
+                        }
+                    }
+                }
+            }
+            (older_link(request, older))
+        }
+    })
+}
+
+fn changed_resources(changes: impl ExactSizeIterator<Item = (Outcome, String)>) -> Markup {
+    let omitted = changes.len().saturating_sub(MAX_CHANGES_LISTED);
+    html! {
+        @for (outcome, name) in changes.take(MAX_CHANGES_LISTED) {
+            div { (code::outcome(outcome)) " " (widgets::shorten(&name, 90)) }
+        }
+        @if omitted > 0 { small { "and " (omitted) " more" } }
+    }
+}
+
+fn older_link(request: &PageRequest, through: u64) -> Markup {
+    html! { @if through > 0 { div.pager { a.button href=(request.url_with("through", &through.to_string())) { "Older" } } } }
 }
 
 fn author(record: &AuditRecord) -> &str {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use torii_api_types::status::Status;
+use torii_api_types::status::{ProxyState, Status};
 use torii_api_types::traffic::TrafficReport;
 
 use crate::page::{ConsolePage, PageRequest, PageResult};
@@ -68,7 +68,7 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
                 thead { tr {
                     th { "Zone" }
                     @for gateway in gateways {
-                        th { a href=(links::gateway(gateway.mesh, &gateway.name, "")) { (gateway.name) } " " span.muted { (gateway.mesh) } }
+                        th { a href=(links::gateway(gateway.mesh, &gateway.name, "")) { (gateway.name) } small { "mesh " (gateway.mesh) } }
                     }
                 } }
                 tbody {
@@ -98,7 +98,11 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
                                                     (proxies.iter().filter(|proxy| proxy.is_serving()).count()) "/" (proxies.len())
                                                     " at revision " (proxies.iter().map(|proxy| proxy.acknowledged).min().unwrap_or(0))
                                                 }
-                                                @if let Some(row) = traffic::current(row) { span.rate { (traffic::figure(row.rate)) " req/s" } }
+                                                // The rate of the last 30 s would suggest that a dead gateway still serves.
+                                                @if proxies.iter().any(|proxy| proxy.state != ProxyState::Disconnected) {
+                                                    @if let Some(failure) = traffic::failure(row) { span.failure { (failure) } }
+                                                    @if let Some(row) = traffic::current(row) { span.rate { (traffic::figure(row.rate)) " req/s" } }
+                                                }
                                             }
                                         }
                                     },
@@ -143,9 +147,11 @@ fn members(status: &Status) -> Markup {
 }
 
 fn expirations(status: &Status) -> Markup {
+    let mut expirations = Vec::from_iter(&status.expirations);
+    expirations.sort_by_key(|next| next.expires_at);
     let table = html! {
-        table { tbody {
-            @for next in &status.expirations {
+        table.expirations { tbody {
+            @for next in expirations {
                 tr { th scope="row" { (next.kind) small { (next.owner) } } td.number { (time(next.expires_at)) } }
             }
         } }

@@ -34,9 +34,7 @@ pub(super) fn below_kind(page: ConsolePage, address: &ResourceAddress) -> Consol
 
 /// Redirects to the revision that a write created.
 pub(super) fn to_revision(headers: &HeaderMap) -> Redirect {
-    let revision = headers
-        .get("x-torii-revision")
-        .and_then(|value| value.to_str().ok()?.parse().ok());
+    let revision = crate::rest::revision_of(headers);
     Redirect::to(&revision.map_or_else(|| "/gui/history".to_owned(), links::revision))
 }
 
@@ -225,7 +223,7 @@ pub(super) async fn confirm_delete(request: PageRequest) -> PageResult {
         @if address.kind.name == "Mesh" {
             (callout(Tone::Warn, "This also deletes the resources of the mesh", &html! {}))
         }
-        (card("Removed", &html! {}, &code::diff(&stored.yaml, "")))
+        (card("Stored resource", &html! {}, &code::listing(&stored.yaml)))
         form.buttons method="post" {
             (request.csrf_field())
             input type="hidden" name="etag" value=(stored.etag);

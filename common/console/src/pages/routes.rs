@@ -24,6 +24,7 @@ const TOP: f64 = 26.0;
 const MAX_ENDPOINTS: usize = 6;
 
 /// The counters of one gateway.
+#[derive(Default)]
 pub(super) struct RouteTraffic {
     pub(super) listeners: Vec<TrafficRow>,
     pub(super) routes: Vec<TrafficRow>,
@@ -164,9 +165,12 @@ pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Marku
                 parts.push(connect(flow(is_active(route)), 1, host_y, y));
                 let effects = route.policies.iter().map(|policy| policy.effect.as_str());
                 let effects = route.response.as_deref().into_iter().chain(effects);
-                let (class, detail) = match route.shadowed {
-                    Some(_) => ("warn shadowed", "Shadowed: never matches".to_owned()),
-                    None => ("", Vec::from_iter(effects).join(" · ")),
+                let effects = Vec::from_iter(effects).join(" · ");
+                let failure = traffic::failure(counters.route(route));
+                let (class, detail) = match (&route.shadowed, failure) {
+                    (Some(_), _) => ("warn shadowed", "Shadowed: never matches".to_owned()),
+                    (None, Some(failure)) => ("bad", format!("{failure} · {effects}")),
+                    (None, None) => ("", effects),
                 };
                 let shown = DiagramNode {
                     url: Some(links::listed(&route.resource)),
@@ -183,7 +187,9 @@ pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Marku
                         .iter()
                         .position(|known| known.cluster == backend.cluster);
                     let to = center(index.unwrap_or(0) as f64, backends.len());
-                    let class = if backend.problem.is_some() {
+                    let is_failing = backend.problem.is_some()
+                        || traffic::failure(counters.backend(backend)).is_some();
+                    let class = if is_failing {
                         "failing"
                     } else {
                         flow(is_active(route))
@@ -200,7 +206,11 @@ pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Marku
     }
     for (index, backend) in backends.iter().enumerate() {
         let (tone, detail) = backend_state(backend);
-        let class = if tone == Tone::Bad { "bad" } else { "" };
+        let (class, detail) = match traffic::failure(counters.backend(backend)) {
+            _ if tone == Tone::Bad => ("bad", detail),
+            Some(failure) => ("bad", format!("{failure} · {detail}")),
+            None => ("", detail),
+        };
         let shown = node(
             class,
             backend_name(backend),

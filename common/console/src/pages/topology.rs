@@ -15,6 +15,8 @@ use crate::{fleet, links};
 const ZONES_PER_PAGE: usize = 4;
 const WIDTH: f64 = 1100.0;
 const ZONE_WIDTH: f64 = 252.0;
+/// Greatest distance between the centers of two zones.
+const MAX_ZONE_DISTANCE: f64 = 440.0;
 const ZONE_TOP: f64 = 124.0;
 const ROW_HEIGHT: f64 = 56.0;
 /// The rows of a zone's box, below its control plane. The ingress is last, next to its connections.
@@ -89,9 +91,9 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
 }
 
 fn diagram(status: &Status, zones: &[ReportedZone], ingresses: &[Ingress<'_>]) -> Markup {
-    let center = |index: usize| {
-        WIDTH / 2.0 + (index as f64 - (zones.len() - 1) as f64 / 2.0) * (ZONE_WIDTH + 24.0)
-    };
+    let distance = (WIDTH / zones.len() as f64).min(MAX_ZONE_DISTANCE);
+    let center =
+        |index: usize| WIDTH / 2.0 + (index as f64 - (zones.len() - 1) as f64 / 2.0) * distance;
     let bottom = ZONE_TOP + 5.0 * ROW_HEIGHT + 16.0;
     let ingress_of =
         |zone: &ReportedZone| ingresses.iter().find(|ingress| ingress.zone == zone.name);
@@ -116,11 +118,11 @@ fn diagram(status: &Status, zones: &[ReportedZone], ingresses: &[Ingress<'_>]) -
         url: None,
     };
     html! {
-        svg.diagram viewBox={ "0 0 " (WIDTH) " " (bottom + if has_ingress { 84.0 } else { 4.0 }) } role="group" aria-label="Topology of the zones" {
+        svg.diagram viewBox={ "0 0 " (WIDTH) " " (bottom + if has_ingress { 104.0 } else { 4.0 }) } role="group" aria-label="Topology of the zones" {
             (global.draw(WIDTH / 2.0 - 110.0, 26.0, 220.0))
             @if has_ingress {
-                rect.region x="1" y=(bottom + 48.0) width=(WIDTH - 2.0) height="32" rx="16" {}
-                text.share x=(WIDTH / 2.0) y=(bottom + 68.0) { "Traffic between zones (mTLS)" }
+                rect.region x="1" y=(bottom + 68.0) width=(WIDTH - 2.0) height="32" rx="16" {}
+                text.share x=(WIDTH / 2.0) y=(bottom + 88.0) { "Traffic between zones (mTLS)" }
             }
             @for (index, zone) in zones.iter().enumerate() {
                 @let x = center(index);
@@ -131,13 +133,34 @@ fn diagram(status: &Status, zones: &[ReportedZone], ingresses: &[Ingress<'_>]) -
                 @for (row, node) in zone_nodes(status, zone).iter().enumerate() {
                     (node.draw(x - ZONE_WIDTH / 2.0 + 12.0, ZONE_TOP + 36.0 + row as f64 * ROW_HEIGHT, ZONE_WIDTH - 24.0))
                 }
+            }
+            @for (index, zone) in zones.iter().enumerate() {
                 @if let Some(ingress) = ingress_of(zone) {
-                    path.edge.tunnel[ingress.tunnel.is_some()] d=(format!("M{x} {}v60", bottom - 12.0)) {}
-                    text.share x=(x) y=(bottom + 28.0) {
-                        @match ingress.tunnel { Some(target) => { "reverse tunnel to " (target) }, None => (ingress.address) }
-                    }
+                    @let acceptor = zones.iter().position(|zone| Some(zone.name.as_str()) == ingress.tunnel);
+                    (ingress_link(ingress, (center(index), bottom), acceptor.map(center)))
                 }
             }
+        }
+    }
+}
+
+/// Renders how other zones reach the ingress whose zone ends at `x` and `bottom`: directly, or through
+/// a tunnel to the zone at `acceptor_x`, if that is on the page.
+fn ingress_link(ingress: &Ingress<'_>, (x, bottom): (f64, f64), acceptor_x: Option<f64>) -> Markup {
+    let top = bottom - 12.0;
+    let (path, label_x, label_y) = match acceptor_x {
+        Some(acceptor) => {
+            // Next to the acceptor's own line.
+            let (end, low) = (acceptor + 80.0_f64.copysign(x - acceptor), bottom + 40.0);
+            let path = format!("M{x} {top}C{x} {low} {end} {low} {end} {top}");
+            (path, f64::midpoint(x, end), bottom + 46.0)
+        }
+        None => (format!("M{x} {top}v80"), x, bottom + 58.0),
+    };
+    html! {
+        path.edge.tunnel[ingress.tunnel.is_some()] d=(path) {}
+        text.share x=(label_x) y=(label_y) {
+            @match ingress.tunnel { Some(target) => { "reverse tunnel to " (target) }, None => (ingress.address) }
         }
     }
 }
@@ -238,7 +261,7 @@ fn hostname_table(request: &PageRequest, hostnames: &HostnameList) -> Markup {
                                     div {
                                         (port.port) " → " (port.provider) " "
                                         @if port.provider.starts_with("MeshGateway ") { span.chip.accent { "cross-mesh" } " " }
-                                        span.muted { "from " (port.meshes.join(", ")) }
+                                        span.muted { "for " (if port.meshes.len() == 1 { "mesh " } else { "meshes " }) (port.meshes.join(", ")) }
                                     }
                                 }
                             }

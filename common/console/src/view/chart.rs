@@ -11,6 +11,8 @@ const HEIGHT: f64 = 60.0;
 pub(crate) struct ChartSeries {
     pub(crate) class: &'static str,
     pub(crate) unit: &'static str,
+    /// Lowest value at the top of the chart, so that a tiny peak does not fill it. Above zero.
+    pub(crate) min_top: f64,
     /// `None` leaves a gap.
     pub(crate) values: Vec<Option<f64>>,
 }
@@ -19,15 +21,15 @@ pub(crate) struct ChartSeries {
 pub(crate) fn area(title: &str, series: &ChartSeries, step_seconds: u64) -> Markup {
     let values = &series.values;
     let peak = values.iter().flatten().copied().fold(0.0, f64::max);
-    let step = WIDTH / (values.len().max(2) - 1) as f64;
-    let scale = if peak > 0.0 {
-        (HEIGHT - 8.0) / peak
-    } else {
-        0.0
-    };
-    let points = values.iter().enumerate();
-    let points =
-        points.map(|(index, value)| Some((index as f64 * step, HEIGHT - 1.0 - (*value)? * scale)));
+    let step = WIDTH / values.len().max(1) as f64;
+    let scale = (HEIGHT - 8.0) / peak.max(series.min_top);
+    // Each value is drawn in the middle of its step.
+    let points = values.iter().enumerate().map(|(index, value)| {
+        Some((
+            (index as f64 + 0.5) * step,
+            HEIGHT - 1.0 - (*value)? * scale,
+        ))
+    });
     let points = Vec::from_iter(points);
     let seconds = values.len() as u64 * step_seconds;
     let start = if seconds < 120 {
@@ -41,9 +43,12 @@ pub(crate) fn area(title: &str, series: &ChartSeries, step_seconds: u64) -> Mark
     html! {
         svg class={ "chart " (class) } viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none"
             role="img" aria-label={ (title) " since " (start) ", " (peak) } {
+            line x2=(WIDTH) y1=(HEIGHT) y2=(HEIGHT) {}
             @for run in points.split(Option::is_none) {
-                @if let (Some(Some((left, _))), Some(Some((right, _)))) = (run.first(), run.last()) {
-                    @let line = String::from_iter(run.iter().flatten().map(|(x, y)| format!("{x:.1},{y:.1} ")));
+                @if let (Some(Some(first)), Some(Some(last))) = (run.first(), run.last()) {
+                    @let (left, right) = (first.0 - step / 2.0, last.0 + step / 2.0);
+                    @let all = [(left, first.1)].into_iter().chain(run.iter().flatten().copied()).chain([(right, last.1)]);
+                    @let line = String::from_iter(all.map(|(x, y)| format!("{x:.1},{y:.1} ")));
                     polygon points=(format!("{left:.1},{HEIGHT} {line}{right:.1},{HEIGHT}")) {}
                     polyline points=(line) {}
                 }
@@ -54,12 +59,13 @@ pub(crate) fn area(title: &str, series: &ChartSeries, step_seconds: u64) -> Mark
 }
 
 /// Renders a stacked bar and its legend from the class, label and percentage of each part.
-pub(crate) fn shares(parts: &[(&str, &str, f64)]) -> Markup {
+pub(crate) fn shares(title: &str, parts: &[(&str, &str, f64)]) -> Markup {
     let starts = parts.iter().scan(0.0, |end, (.., share)| {
         Some(std::mem::replace(end, *end + share))
     });
     html! {
-        div.shares {
+        section.card.shares {
+            h2 { (title) }
             svg viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true" {
                 @for ((class, _, share), start) in parts.iter().zip(starts) {
                     rect class=(class) x=(format!("{start:.2}")) width=(format!("{share:.2}")) height="1" {}
@@ -107,4 +113,24 @@ pub(crate) fn edge(class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) -> M
     let middle = f64::midpoint(x1, x2);
     let path = format!("M{x1:.0} {y1:.0}C{middle:.0} {y1:.0} {middle:.0} {y2:.0} {x2:.0} {y2:.0}");
     html! { path class={ "edge " (class) } d=(path) {} }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lone_value_is_a_line_across_its_step() {
+        let series = ChartSeries {
+            class: "accent",
+            unit: "/s",
+            min_top: 1.0,
+            values: vec![None, Some(2.0)],
+        };
+        let shown = area("Requests", &series, 5).into_string();
+        assert!(
+            shown.contains("\"150.0,7.0 225.0,7.0 300.0,7.0 \""),
+            "{shown}"
+        );
+    }
 }

@@ -58,14 +58,24 @@ pub(crate) fn diff(before: &str, after: &str) -> Markup {
                 @for change in group.iter().flat_map(|operation| diff.iter_changes(operation)) {
                     @let text = change.value().trim_end_matches(['\r', '\n']);
                     @match change.tag() {
-                        ChangeTag::Equal => div { "  " (line(text)) },
-                        ChangeTag::Delete => del { "- " (text) },
-                        ChangeTag::Insert => ins { "+ " (text) },
+                        ChangeTag::Equal => div { (line(text)) },
+                        ChangeTag::Delete => del { (text) },
+                        ChangeTag::Insert => ins { (text) },
                     }
                 }
             }
         }
     }
+}
+
+/// Renders what happened to a resource.
+pub(crate) fn outcome(outcome: Outcome) -> Markup {
+    let class = match outcome {
+        Outcome::Created => "good",
+        Outcome::Deleted => "bad",
+        _ => "accent",
+    };
+    html! { span class={ "chip outcome " (class) } { (format!("{outcome:?}")) } }
 }
 
 /// Renders the change of one resource, without its secrets.
@@ -77,7 +87,7 @@ pub(crate) fn change(change: &AppliedDocument) -> Markup {
         shown.map(|shown| shown.yaml).unwrap_or_default()
     };
     let aside = html! {
-        span.chip { (format!("{:?}", change.outcome)) }
+        (outcome(change.outcome))
         @if change.outcome == Outcome::Updated {
             a href=(links::resource(&change.r#type, &change.mesh, &change.name)) { "Open" }
         }

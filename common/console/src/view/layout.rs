@@ -103,7 +103,7 @@ pub(crate) fn document(request: &PageRequest, page: &ConsolePage, has_stream: bo
                         button #theme.quiet type="button" aria-label="Switch between light and dark" title="Light or dark" {
                             (icon("M10 3a7 7 0 100 14 7 7 0 000-14zM10 3v14M10 7h6M10 10h7M10 13h6"))
                         }
-                        form method="post" action="/gui/logout" {
+                        form #logout method="post" action="/gui/logout" {
                             (request.csrf_field())
                             button.quiet aria-label="Log out" title="Log out" { (icon("M8 3H4v14h4M8 10h9M14 7l3 3-3 3")) }
                         }

@@ -186,7 +186,7 @@ pub(crate) fn problems(request: &PageRequest, all: &[&ReportedProblem]) -> Marku
                             Some(url) => a href=(url) { (subject) },
                             None => strong { (subject) },
                         }
-                        @if !problem.zone.is_empty() { span.muted { " in zone " (problem.zone) } }
+                        @if !problem.zone.is_empty() && subject.strip_prefix("Zone ") != Some(problem.zone.as_str()) { span.muted { " in zone " (problem.zone) } }
                         @if others > 0 { span.muted { " and " (others) " more" } }
                         p { @if !problem.field.is_empty() { code { (problem.field) } " " } (with_code(&problem.reason)) }
                     }
