@@ -29,7 +29,7 @@ rules:
     verbs: [get, list, watch]
   - apiGroups: [gateway.networking.k8s.io]
     resources: ["*/status"]
-    verbs: [patch, update]
+    verbs: [patch]
   # For finding out which kinds of Gateway API are installed.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
@@ -48,7 +48,7 @@ rules:
   # For the read-only copies of global Gateways.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways]
-    verbs: [create, patch, delete]
+    verbs: [create, update, delete]
   - apiGroups: [torii.io]
     resources: [gatewayparameters]
     verbs: [get, list, watch]
@@ -79,7 +79,7 @@ rules:
   # For storing dataplane tokens in the gateways' namespaces.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [create, patch, delete]
+    verbs: [create, patch]
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
     resourceNames: [torii-kube]

@@ -200,8 +200,8 @@ crds:
   install: true
 
 gatewayApi:
-  # Creates the GatewayClasses `torii` and `torii-global` if the cluster has the CRDs of Gateway API, which the chart
-  # does not install. If you install them later, run `helm upgrade`.
+  # Creates the GatewayClass `torii`, or `torii-global` in `global` mode, if the cluster has the CRDs of Gateway API,
+  # which the chart does not install. If you install them later, run `helm upgrade`.
   createClasses: true
 
 metrics:

@@ -37,5 +37,4 @@ pub(crate) use service::service_port;
 pub(crate) use spec::{GatewayInstance, InstanceSpec, ServiceType, resolve_mesh};
 pub(crate) use status::{service_addresses, unavailable_message};
 pub(crate) use template::{PodTemplate, ServiceTemplate, TemplateMeta};
-pub(crate) use token::secret_name;
 pub(crate) use workload::{GatewayWorkload, WorkloadObjects};

@@ -29,7 +29,8 @@ use crate::control_plane::ControlPlaneClient;
 
 /// Name of this controller in logs.
 pub(crate) const CONTROLLER: &str = "global-gateways";
-const COPY_SELECTOR: &str = "kuma.io/origin=global";
+/// Users set `kuma.io/origin` too, so it alone does not permit the deletion of a Gateway.
+const COPY_SELECTOR: &str = "kuma.io/origin=global,app.kubernetes.io/managed-by=torii-kube";
 /// Delay before a failed write is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 

@@ -219,7 +219,11 @@ impl StatusTracker {
             }
             if &*id.kind == GATEWAY {
                 status.addresses = proxies.addresses();
-                let programmed = proxies.gateway_programmed(gateway, since);
+                // Deployments are reported only for global Gateways, which a local one can hide.
+                let programmed = match id.global {
+                    true => proxies.gateway_programmed(gateway, since),
+                    false => programmed,
+                };
                 add_if_missing(&mut status.conditions, programmed);
             } else {
                 add_if_missing(&mut status.conditions, programmed);

@@ -1,17 +1,12 @@
 {{- if and .Values.gatewayApi.createClasses (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass") }}
-{{- $classes := dict "torii-global" "Gateways that every zone serves" }}
-{{- if ne (include "torii.mode" .) "global" }}
-{{- $_ := set $classes "torii" "Gateways that this cluster serves" }}
-{{- end }}
-{{- range $name, $description := $classes }}
----
+{{- /* One class per release, so that a global control plane and a zone can share a cluster. */}}
+{{- $isGlobal := eq (include "torii.mode" .) "global" }}
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:
-  name: {{ $name }}
-  labels: {{- include "torii.labels" $ | nindent 4 }}
+  name: {{ $isGlobal | ternary "torii-global" "torii" }}
+  labels: {{- include "torii.labels" . | nindent 4 }}
 spec:
   controllerName: torii.io/gateway-controller
-  description: {{ $description }}
-{{- end }}
+  description: Gateways that {{ $isGlobal | ternary "every zone" "this cluster" }} serves
 {{- end }}

@@ -25,7 +25,7 @@ rules:
     verbs: [get, list, watch]
   - apiGroups: [gateway.networking.k8s.io]
     resources: ["*/status"]
-    verbs: [patch, update]
+    verbs: [patch]
   # For finding out which kinds of Gateway API are installed.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
@@ -37,13 +37,6 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]
-  # The backends of routes.
-  - apiGroups: [""]
-    resources: [services]
-    verbs: [list, watch]
-  - apiGroups: [discovery.k8s.io]
-    resources: [endpointslices]
-    verbs: [list, watch]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]
@@ -62,7 +55,7 @@ rules:
   # For the read-only copies of global Gateways.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways]
-    verbs: [create, patch, delete]
+    verbs: [create, update, delete]
   - apiGroups: [torii.io]
     resources: [gatewayparameters]
     verbs: [get, list, watch]
@@ -79,13 +72,16 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, watch, create, patch, delete]
   # For storing dataplane tokens in the proxies' namespaces.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [create, patch, delete]
+    verbs: [create, patch]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -221,7 +221,7 @@ impl ClusterCache {
     }
 
     /// Returns whether a GatewayClass has Torii's controller name.
-    pub(super) fn is_torii_class(&self, class: &WatchedKey) -> bool {
+    fn is_torii_class(&self, class: &WatchedKey) -> bool {
         let spec = self.api_object(class).map(ApiObject::spec::<GatewayClass>);
         spec.is_some_and(|spec| spec.controller_name == CONTROLLER)
     }

@@ -86,7 +86,7 @@ impl StatusReports {
                 .cloned(),
         };
         match key.kind {
-            WatchedKind::GatewayClass if cache.is_torii_class(key) => {
+            WatchedKind::GatewayClass if cache.selection().contains(key) => {
                 patch.set_conditions(&[class_condition(&object.spec())]);
                 let features = SUPPORTED_FEATURES.iter();
                 let features = features.map(|name| json!({ "name": name }));

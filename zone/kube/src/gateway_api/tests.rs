@@ -322,6 +322,20 @@ fn gateway_status_waits_for_its_infrastructure_and_includes_it() {
 }
 
 #[test]
+fn class_is_accepted_only_by_the_control_plane_that_serves_it() {
+    for (target, own) in [
+        (SyncTarget::Zone, "torii"),
+        (SyncTarget::Global, "torii-global"),
+    ] {
+        let (reports, cache) = (StatusReports::default(), cluster(target));
+        for class in ["torii", "torii-global", "other"] {
+            let status = patch(&reports, &cache, &key(Kind::GatewayClass, class));
+            assert_eq!(status.is_some(), class == own, "{target:?} {class}");
+        }
+    }
+}
+
+#[test]
 fn supported_features_are_sorted() {
     assert!(SUPPORTED_FEATURES.is_sorted_by(|a, b| a < b));
 }

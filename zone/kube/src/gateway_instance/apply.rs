@@ -9,7 +9,7 @@ use kube::core::ObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::desired::InstanceError;
 use super::workload::{GatewayWorkload, is_controlled_by};
@@ -95,10 +95,14 @@ where
         }
         let recorded = recorded_digest(stored);
         if last.is_none() && recorded.is_some() && recorded == recorded_digest(object.meta()) {
-            *last = Some(AppliedManifest {
+            // The object may have been edited while no controller was running.
+            let whole = api.get_opt(&workload.name).await;
+            let whole = whole.map_err(|error| failed(error.into()))?;
+            let unedited = whole.filter(|whole| has_fields(&json!(whole), &json!(object)));
+            *last = unedited.map(|whole| AppliedManifest {
                 digest,
-                uid: stored.uid.clone(),
-                version: version(stored),
+                uid: whole.uid(),
+                version: version(whole.meta()),
             });
         }
         if last.as_ref().is_some_and(|last| {
@@ -121,6 +125,20 @@ where
         version: version(applied.meta()),
     });
     Ok(())
+}
+
+/// Returns whether `stored` has every field of `manifest`. A value that the API server has
+/// normalized, such as a quantity, counts as different, which costs an apply without effect.
+fn has_fields(stored: &Value, manifest: &Value) -> bool {
+    match (stored, manifest) {
+        (_, Value::Object(fields)) => {
+            (fields.iter()).all(|(name, value)| has_fields(&stored[name], value))
+        }
+        (Value::Array(stored), Value::Array(items)) => {
+            stored.len() == items.len() && stored.iter().zip(items).all(|(a, b)| has_fields(a, b))
+        }
+        _ => stored == manifest,
+    }
 }
 
 /// Returns the generation. A Service has none, so every change to it counts.

@@ -2,22 +2,23 @@
 //! deletes those of a deleted Gateway.
 //!
 //! The objects are kept if only the GatewayClass is missing, so that reinstalling the chart does
-//! not release a public address.
+//! not release a public address. The token stays until the Gateway is deleted, because `torii-kube`
+//! has no permission to delete Secrets.
 
 use std::fmt::Debug;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Secret, Service};
+use k8s_openapi::api::core::v1::Service;
 use kube::api::{ApiResource, DeleteParams, DynamicObject};
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 
 use super::desired::CLASS_ANNOTATION;
 use crate::cluster::ApiError;
-use crate::gateway_instance::{ObservedDeployment, secret_name};
+use crate::gateway_instance::ObservedDeployment;
 
-/// Deletes `deployment`, its Service and its token if the class of the Gateway `name` has changed.
+/// Deletes `deployment` and its Service if the class of the Gateway `name` has changed.
 ///
 /// # Errors
 /// Fails if a request to the API server fails.
@@ -36,7 +37,6 @@ pub(super) async fn delete_if_class_changed(
         return Ok(());
     }
     let name = deployment.name_any();
-    delete_owned::<Secret>(client, &gateway, &secret_name(&name)).await?;
     delete_owned::<Service>(client, &gateway, &name).await?;
     // Last, because it is what triggers another attempt after a restart.
     delete_owned::<Deployment>(client, &gateway, &name).await

@@ -159,9 +159,13 @@ impl Fixture {
         let mut command = self.command(program, arguments);
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        // A command that closes its input early reports the reason in its output.
-        let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
-        let output = child.wait_with_output().unwrap();
+        let mut stdin = child.stdin.take().unwrap();
+        // `kubectl` stops reading while its output pipe is full.
+        let output = std::thread::scope(|scope| {
+            // A command that closes its input early reports the reason in its output.
+            scope.spawn(move || stdin.write_all(input.as_bytes()).is_ok());
+            child.wait_with_output().unwrap()
+        });
         let stdout = String::from_utf8(output.stdout).unwrap();
         if output.status.success() {
             Ok(stdout)

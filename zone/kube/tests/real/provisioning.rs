@@ -65,7 +65,54 @@ fn gateway_objects_follow_its_parameters_listeners_and_class() {
     let addresses = "get gateway edge -o jsonpath={.status.addresses[*].value}";
     fixture.wait_for_output(addresses, &address);
 
+    let image = "get deployment edge-torii -o jsonpath={.spec.template.spec.containers[0].image}";
+    let original = fixture.run(image);
+    fixture.stop("kube-10");
+    fixture.run("set image deployment edge-torii *=edited");
+    fixture
+        .run(r#"patch service edge-torii --type=json -p [{"op":"remove","path":"/spec/ports/0"}]"#);
+    fixture.start_controllers();
+    fixture.wait_for_output(image, &original);
+    fixture.wait_for_output(ports, "udp-53 tcp-80");
+
     fixture.apply(&gateway("other", ""));
-    let objects = || fixture.kubectl("get deployments,services,secrets -o name", "");
+    let objects = || fixture.kubectl("get deployments,services -o name", "");
     fixture.wait_for(objects, |names| !names.contains("edge"));
+}
+
+#[test]
+#[ignore = "needs Kubernetes, Go"]
+fn copy_follows_global_gateway_and_other_gateways_are_kept() {
+    let manifest = |name: &str, labels: &str, class: &str, port: u16| {
+        format!(
+            "
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {{ name: {name}, namespace: default, labels: {{ {labels} }} }}
+spec: {{ gatewayClassName: {class}, listeners: [{{ name: http, protocol: HTTP, port: {port} }}] }}
+"
+        )
+    };
+    let mut fixture = Fixture::new(61);
+    fixture.install_gateway_api("v1.6.3");
+    fixture.apply(&manifest("users", "kuma.io/origin: global", "other", 80));
+    fixture.run("label namespace default torii.io/global-gateways=enabled");
+    fixture.start_zone();
+    fixture.start_controllers();
+    let ports = "get service edge-torii -o jsonpath={.spec.ports[*].name}";
+    for port in [80, 81] {
+        let gateway = manifest("edge", "", "torii-global", port);
+        fixture.global("apply -f -", &gateway).unwrap();
+        fixture.wait_for_output(ports, &format!("tcp-{port}"));
+    }
+    fixture.run(r#"patch gateway edge --type=json -p [{"op":"replace","path":"/spec/listeners/0/port","value":82}]"#);
+    fixture.wait_for_output(
+        "get gateway edge -o jsonpath={.spec.listeners[0].port}",
+        "81",
+    );
+    fixture.global("delete gateway edge.default", "").unwrap();
+    fixture.wait_for_output(
+        "get gateways -o jsonpath={.items[*].metadata.name}",
+        "users",
+    );
 }

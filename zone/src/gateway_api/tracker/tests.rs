@@ -13,6 +13,8 @@ struct Fixture {
     tracker: StatusTracker,
     resolved: ResolvedStatuses,
     statuses: StatusMap,
+    /// Whether the objects that change from now on are those of the global control plane.
+    is_global: bool,
 }
 
 fn edge() -> NamespacedName {
@@ -78,10 +80,11 @@ impl Fixture {
 
     /// Returns the name of each changed object, with the status of its last condition.
     fn update(&mut self, proxies: GatewayProxies) -> Vec<String> {
+        let origin = if self.is_global { "global" } else { "zone" };
         let resource = |key: &ResourceKey| {
             Some(Arc::new(Resource {
                 key: key.clone(),
-                labels: [].into(),
+                labels: [("kuma.io/origin".into(), origin.into())].into(),
                 spec: "{}".into(),
                 created: Stamp::default(),
                 modified: Stamp::default(),
@@ -228,10 +231,17 @@ fn diagnostics_of_route_are_the_message_of_served() {
 }
 
 #[test]
-fn deployed_gateway_needs_an_address() {
+fn global_gateway_needs_an_address_and_does_not_affect_a_local_one_with_its_name() {
     let mut fixture = Fixture::served();
     let mut proxies = connected(&[Some(2)]);
     proxies.deploy(&GatewayDeployment::default());
+    assert!(fixture.update(proxies.clone()).is_empty());
+
+    let mut fixture = Fixture {
+        is_global: true,
+        ..Fixture::default()
+    };
+    fixture.put(GATEWAY, "edge", gateway(1, 0));
     assert_eq!(fixture.update(proxies), ["edge False"]);
     assert_eq!(fixture.last("edge").reason, reason::ADDRESS_NOT_ASSIGNED);
 }

@@ -36,10 +36,13 @@ fn during<T: Send>(action: impl FnOnce(), mut repeat: impl FnMut() -> T + Send) 
 fn create_routes(fixture: &Fixture, numbers: std::ops::Range<usize>) {
     let ids = numbers.map(|number| format!("default/r{number}"));
     let manifests = ids.map(|id| service(&id, 1) + &route(&id, "edge"));
-    (fixture.kubectl("create -f -", &manifests.collect::<String>())).unwrap();
+    let manifests: String = manifests.collect();
+    (fixture.kubectl("create --validate=false -f -", &manifests)).unwrap();
 }
 
 fn wait_until_served(fixture: &Fixture, routes: usize) {
+    let attached = "get gateway edge -o jsonpath={.status.listeners[0].attachedRoutes}";
+    fixture.wait_for_output(attached, &routes.to_string());
     let fields = "{.items[*].status.parents[*].conditions[?(@.type=='torii.io/Served')].status}";
     let get = || fixture.kubectl(&format!("get httproutes -o jsonpath={fields}"), "");
     let count = || get().map(|statuses| statuses.matches("True").count());
@@ -48,8 +51,6 @@ fn wait_until_served(fixture: &Fixture, routes: usize) {
     while served < routes {
         served = fixture.wait_for(count, |count| *count > served);
     }
-    let attached = "get gateway edge -o jsonpath={.status.listeners[0].attachedRoutes}";
-    fixture.wait_for_output(attached, &routes.to_string());
 }
 
 /// Returns once the controller has listed everything and written the status of a new route.
@@ -134,6 +135,9 @@ fn assert_quiet_after_restart(fixture: &mut Fixture) {
     fixture.start_controllers();
     wait_until_caught_up(fixture);
     assert_eq!(fixture.run(VERSIONS), versions);
+    // An apply without effect changes no version.
+    let applies = fixture.metric(KUBE, "api_requests_total", r#"verb="patch""#);
+    assert_eq!(applies, Ok(0.0));
     assert_eq!(fixture.run(&route_field("r0", SERVED, "status")), "True");
 }
 
@@ -161,5 +165,9 @@ fn nothing_is_written_at_rest_at_scale() {
 #[test]
 #[ignore = "run by `make test-gateway-api-scale`"]
 fn restarts_lose_no_request_at_scale() {
-    restart_under_traffic(&mut create_under_churn(45, 5000), 5000);
+    let mut fixture = Fixture::with_gateway_api(45);
+    fixture.start_gateway_proxy();
+    create_routes(&fixture, 0..5000);
+    wait_until_served(&fixture, 5000);
+    restart_under_traffic(&mut fixture, 5000);
 }
