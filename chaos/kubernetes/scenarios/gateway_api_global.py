@@ -41,8 +41,11 @@ def run(zones):
     assert http_get(in_west) == "first"
     east.kubectl("apply -f -", SERVICE)
 
-    narrowed = apply_and_wait(global_cluster, MANIFEST.replace("east,west,vms", "east,vms"), "110s")
+    listeners = "listeners:\n    - { name: second, port: 8081, protocol: HTTP }"
+    changed = MANIFEST.replace("east,west,vms", "east,vms").replace("listeners:", listeners)
+    narrowed = apply_and_wait(global_cluster, changed, "110s")
     assert narrowed.returncode == 0, narrowed
+    east.wait_until("a cluster opens a new listener's port", lambda: http_get(in_east, port=8081) == "east")
     deployments = "/apis/apps/v1/namespaces/kuma-demo/deployments?labelSelector=gateway.networking.k8s.io/gateway-name"
     west.wait_until("a removed zone deletes the Deployment", lambda: not west.api.get(deployments)["items"])
 
@@ -91,7 +94,7 @@ def start_vm_zone(global_cluster):
     start(
         "vm-zone",
         f"zone run --name vms --address {VM_ADDRESS} --global-address grpcs://{host}:5685"
-        " --global-ca-file global-ca.pem --token-file vms.token --data-dir vms",
+        " --global-san torii-global-zone-sync --global-ca-file global-ca.pem --token-file vms.token --data-dir vms",
     )
     global_cluster.wait_until("the VM zone is connected", lambda: "vms" in torii(global_cluster, "get zones"))
     start(

@@ -26,7 +26,8 @@ def run(cluster):
         apply(cluster, route("marker", {"name": "edge"}, "first", "/marker"))
         cluster.wait_until("a later change is served", lambda: http_get(address, "/marker") == "first")
         assert http_get(address, timeout=60) == "last"
-    cluster.kubectl("delete pods -l app=last --grace-period=1")
+    # A shorter grace period would not interrupt the hook.
+    cluster.kubectl("delete pods -l app=last --force --grace-period=0")
     delete_all(cluster)
 
 
