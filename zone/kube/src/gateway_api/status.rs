@@ -102,7 +102,9 @@ impl StatusReports {
                 patch.set_addresses(&status.addresses);
                 patch.set("attachedListenerSets", json!(status.attached_listener_sets));
             }
-            WatchedKind::ListenerSet => patch.set_listeners(&status?),
+            WatchedKind::ListenerSet => {
+                patch.set_listeners(&status.or_else(|| without_gateway(key, object, cache))?);
+            }
             _ => {
                 let is_selected = cache.selection().contains(key);
                 let owner = |reference: &Value| {
@@ -163,6 +165,24 @@ impl StatusReports {
         }
         status
     }
+}
+
+/// Returns the status of a ListenerSet that claims to be accepted although its Gateway is gone. The
+/// status does not name its controller, but the claim is wrong whoever made it.
+fn without_gateway(
+    key: &WatchedKey,
+    set: &ApiObject,
+    cache: &ClusterCache,
+) -> Option<ObjectStatus> {
+    let gateway = cache.selection().parents(key).first()?;
+    let is_accepted = items(&set.status()["conditions"])
+        .any(|condition| condition["type"] == ACCEPTED && condition["status"] == "True");
+    let message = format!("{gateway} does not exist. Create it, or change spec.parentRef");
+    let refusal = |r#type| ApiCondition::new(r#type, false, "ParentNotAccepted", &*message);
+    (is_accepted && cache.api_object(gateway).is_none()).then(|| ObjectStatus {
+        conditions: vec![refusal(ACCEPTED), refusal(PROGRAMMED)],
+        ..ObjectStatus::default()
+    })
 }
 
 fn class_condition(class: &GatewayClass) -> ApiCondition {

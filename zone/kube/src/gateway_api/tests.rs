@@ -240,6 +240,32 @@ fn listener_set_opens_only_accepted_ports() {
 }
 
 #[test]
+fn listener_set_is_not_accepted_after_its_gateway_is_deleted() {
+    let (mut cache, reports) = (cluster(SyncTarget::Zone), StatusReports::default());
+    let (set, spec) = (key(Kind::ListenerSet, "a/set"), "parentRef: { name: edge }");
+    let accepted =
+        json!({ "status": { "conditions": [{ "type": "Accepted", "status": "True" }] } });
+    put_with(&mut cache, Kind::ListenerSet, "a/set", spec, accepted);
+    assert_eq!(patch(&reports, &cache, &set), None);
+
+    cache.take_changes();
+    cache.apply(ClusterEvent::Deleted(key(Kind::Gateway, "a/edge")));
+    cache.select();
+    assert!(cache.take_changes().statuses.contains(&set));
+    let status = patch(&reports, &cache, &set).unwrap();
+    assert_eq!(status["conditions"][0]["status"], "False");
+
+    put_with(
+        &mut cache,
+        Kind::ListenerSet,
+        "a/set",
+        spec,
+        json!({ "status": status }),
+    );
+    assert_eq!(patch(&reports, &cache, &set), None);
+}
+
+#[test]
 fn probe_port_is_exposed_only_for_udp() {
     let mut cache = cluster(SyncTarget::Zone);
     let spec = "{ gatewayClassName: torii, listeners: [{ port: 9902, protocol: TCP }, { port: 9902, protocol: UDP }] }";
