@@ -59,8 +59,8 @@ make test-NAME   run a longer test suite:
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   console        drive Chromium through the web console; screenshots go to target/console (needs Node.js)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
-  telemetry      scrape proxies with Prometheus, and receive their OTLP traces and logs (installs the tools;
-                 DASHBOARD=1 also evaluates the dashboard and the alerts against the demo)
+  telemetry      scrape proxies with Prometheus, receive their OTLP traces and logs, and evaluate the dashboard
+                 and the alerts against the demo (installs the tools)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
   targetref      Kuma's recorded answers for the Mesh* policies, with real Envoys (CASES=dir, CASE=name)
   kubernetes     build the images and run the chart on real clusters (needs root, apt and micromamba;
@@ -198,7 +198,7 @@ test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test -p torii-render --test conformance gateway_api::browser -- --ignored
 test-console = $(BUILD) && common/console/browser/run test.js $(OUT)/debug/torii
 test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && \
-	$(CARGO) test -p torii-cli --test e2e -- --include-ignored --nocapture policies::telemetry:: $(if $(DASHBOARD),traffic::prometheus::)
+	$(CARGO) test -p torii-cli --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
 # This cluster has no node, so its pods do not run.
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
 	$(TEST) -p torii-kube --profile ci -E 'binary(real)'

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::time::Duration;
 
+use futures::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 use torii_local::{Playground, wait_until};
@@ -35,16 +36,16 @@ conf:
 async fn dashboard_queries_return_data_and_alerts_fire() {
     let playground = Playground::start(with_envoy()).await.unwrap();
     let _prometheus = start_prometheus(&playground);
-    let load = async {
-        loop {
-            for (zone, index) in [("east", 0), ("west", 1)] {
-                let _ = playground.request(zone, "/").await;
-                let url = playground.layout().gateway_url(index);
-                let _ = playground.probe().get(&url, Some("unknown.test")).await;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
+    // At a constant rate. Failing requests are retried, so in sequence they would take minutes to
+    // outweigh the successful ones.
+    let ticks = stream::repeat(Duration::from_millis(100)).then(tokio::time::sleep);
+    let load = ticks.for_each_concurrent(100, |()| async {
+        for (zone, index) in [("east", 0), ("west", 1)] {
+            let _ = playground.request(zone, "/").await;
+            let url = playground.layout().gateway_url(index);
+            let _ = playground.probe().get(&url, Some("unknown.test")).await;
         }
-    };
+    });
     tokio::select! {
         () = load => {}
         () = Box::pin(check(&playground)) => {}
