@@ -49,7 +49,7 @@ pub(super) async fn watch(
                     existing.remove(&title);
                     "deleted"
                 }
-                Some(_) if existing.insert(title.clone()) => "created",
+                Some(_) if existing.insert(title) => "created",
                 Some(_) => "updated",
             };
             let title = kind_arg::title(kind, &change.mesh, original_name(kind.name, &change.name));
