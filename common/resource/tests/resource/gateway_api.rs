@@ -103,7 +103,7 @@ fn settings_in_annotations_become_labels() {
     let annotations = json!({"torii.io/zones": "east,west"});
     assert_eq!(printed["metadata"]["annotations"], annotations);
     let error = store(&object("HTTPRoute", metadata, "{}"), &Mode::Global).unwrap_err();
-    assert!(error.contains("no effect on other kinds"), "{error}");
+    assert!(error.contains("Set it on the Gateway"), "{error}");
 }
 
 #[test]
