@@ -255,7 +255,7 @@ async fn explain_uses_current_gateway_config() {
         problem["detail"]
             .as_str()
             .unwrap()
-            .contains("MeshGateway other"),
+            .contains("gateway other"),
         "{problem}"
     );
     assert_eq!(post(admin(), Body::from("{}")).await.0, 400);
