@@ -5,7 +5,8 @@ use crate::kind::{Access, KindEntry};
 use crate::{gateway_api, kinds};
 
 /// Every kind that this build supports, sorted by name.
-pub const KINDS: &[KindEntry] = &[
+// Not a `const`, because each crate that used it would compile every decoder again.
+pub static KINDS: &[KindEntry] = &[
     KindEntry::json::<gateway_api::BackendService>(),
     KindEntry::json::<gateway_api::BackendTLSPolicy>(),
     KindEntry::json::<gateway_api::CABundle>(),
