@@ -39,8 +39,8 @@ pub(crate) struct RenderedOutbound {
 }
 
 impl RenderedOutbound {
-    /// Returns whether both have the same resource names and dependencies, so that replacing one
-    /// with the other affects nothing else.
+    /// Returns whether both have the same resource names, dependencies and services, so that
+    /// replacing one with the other affects nothing else.
     pub(crate) fn has_same_layout(&self, other: &Self) -> bool {
         fn references(resource: &XdsResource) -> [&[Arc<str>]; 4] {
             [
@@ -51,7 +51,8 @@ impl RenderedOutbound {
             ]
         }
         let mut pairs = self.resources.iter().zip(&other.resources);
-        self.resources.len() == other.resources.len()
+        self.services == other.services
+            && self.resources.len() == other.resources.len()
             && pairs.all(|((type_url, resource), (other_type, other))| {
                 (type_url, &resource.name, references(resource))
                     == (other_type, &other.name, references(other))
