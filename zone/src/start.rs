@@ -41,6 +41,7 @@ use crate::engine::last_known_good::LastKnownGood;
 use crate::engine::resolver;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::failover::replication::ReplicationTracker;
+use crate::failover::standby;
 use crate::gateway_api::GatewayApiStatus;
 use crate::health::endpoint_health::{EndpointHealthTracker, LrsService};
 use crate::health::hds::HdsService;
@@ -133,6 +134,9 @@ pub async fn run(
         return Err(error.into());
     }
     let restored = local_state::restore(&store, &config.data_dir).await?;
+    if let Err(error) = standby::restore_cluster_objects(&store, &config.data_dir).await {
+        tracing::warn!(%error, "failed to restore the cluster's objects from the standby snapshot");
+    }
     let networks = HostInfo::detect_networks();
     if let Err(error) = vip_cidr::apply(&config, &store, &networks, restored, clock::now()).await {
         store.shutdown().await;
@@ -197,7 +201,7 @@ pub async fn run(
     // Stop streams and requests before the store that they use.
     tasks.join(SHUTDOWN_TIMEOUT).await;
     // Save what the last requests wrote.
-    local_state::save(&store, &config.data_dir);
+    local_state::save(&store.view(), &config.data_dir);
     store.shutdown().await;
     Ok(())
 }

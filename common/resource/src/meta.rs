@@ -223,6 +223,8 @@ pub mod label {
     pub const EFFECT: &str = "kuma.io/effect";
     /// `enabled` or `disabled`: whether the resource is synced over KDS.
     pub const KDS_SYNC: &str = "kuma.io/kds-sync";
+    /// The ID of the Kubernetes cluster whose object `torii-kube` made the resource from.
+    pub const CLUSTER: &str = "torii.io/cluster";
     /// On a Mesh or a Secret: comma-separated zones that receive it. If absent, all zones do.
     pub const ZONES: &str = "torii.io/zones";
     /// Marks a self-registered Dataplane, which is deleted when its proxy is deregistered.

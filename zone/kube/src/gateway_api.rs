@@ -21,7 +21,7 @@ mod status_patch;
 mod tests;
 mod watches;
 
-pub(crate) use controller::{CONTROLLER, GatewayApiContext, start};
+pub(crate) use controller::{CONTROLLER, GatewayApiContext, forward_once, start};
 pub(crate) use link::{
     GatewayDefinition, GatewayInfrastructure, GatewayInfrastructures, GatewayPort,
     InfrastructureProblem, ProvisionerLink,

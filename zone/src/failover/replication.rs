@@ -93,7 +93,7 @@ impl ReplicationBarrier for ReplicationTracker {
         written: Vec<(ResourceKey, Revision)>,
     ) -> BoxFuture<'_, Option<String>> {
         // Zone-only kinds are saved in a separate file, which is backed up to a Secret on
-        // Kubernetes.
+        // Kubernetes, or are copies of the cluster's objects.
         let is_synced =
             |(key, _): &(ResourceKey, Revision)| !local_state::is_zone_only_kind(key.kind.as_str());
         let written = written.into_iter().filter(is_synced);

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 
 use torii_api::resources::system_change;
 use torii_resource::kinds::Mesh;
-use torii_resource::{Kind as _, Resource, ResourceKey, Stamp};
+use torii_resource::{Kind as _, Resource, ResourceKey, Stamp, gateway_api};
 use torii_store::backup::{self, Backup, Header};
 use torii_store::{Change, Proposal, Store, View};
 
@@ -94,6 +94,20 @@ impl StandbyState {
         }))
     }
 
+    /// Like [`Self::read`], for the file in `dir` and on the blocking pool.
+    async fn load(dir: &Path) -> io::Result<Option<Self>> {
+        let path = dir.join(FILE_NAME);
+        let read = tokio::task::spawn_blocking(move || Self::read(&path));
+        read.await.map_err(io::Error::other)?
+    }
+
+    async fn restore(&self, store: &Store) -> io::Result<()> {
+        let stored = store.update("standby snapshot", |view| {
+            (self.restore_proposals(view), ())
+        });
+        stored.await.map(drop).map_err(io::Error::other)
+    }
+
     /// Returns the proposals that restore the snapshot, or none if the store has already synced.
     fn restore_proposals(&self, view: &View) -> Vec<Proposal> {
         if replica::has_synced(view) {
@@ -122,16 +136,27 @@ impl StandbyState {
 /// # Errors
 /// Fails if the file cannot be read or the store rejects the write.
 pub(crate) async fn restore(store: &Store, dir: &Path) -> io::Result<Option<Timestamp>> {
-    let path = dir.join(FILE_NAME);
-    let read = tokio::task::spawn_blocking(move || StandbyState::read(&path));
-    let Some(snapshot) = read.await.map_err(io::Error::other)?? else {
+    let Some(snapshot) = StandbyState::load(dir).await? else {
         return Ok(None);
     };
-    let stored = store.update("standby snapshot", |view| {
-        (snapshot.restore_proposals(view), ())
-    });
-    stored.await.map_err(io::Error::other)?;
+    snapshot.restore(store).await?;
     Ok(replica::inherited_since(&store.view()))
+}
+
+/// Restores only the cluster's Gateway API objects, into a store that has never synced. `torii-kube`
+/// writes them again, but not the last accepted generation of an object that the zone now rejects.
+///
+/// # Errors
+/// Fails if the file cannot be read or the store rejects the write.
+pub(crate) async fn restore_cluster_objects(store: &Store, dir: &Path) -> io::Result<()> {
+    let Some(mut snapshot) = StandbyState::load(dir).await? else {
+        return Ok(());
+    };
+    // The snapshot has no other Gateway API objects of the zone's own.
+    (snapshot.resources)
+        .retain(|it| gateway_api::is_kind(it.key.kind.as_str()) && !replica::is_from_global(it));
+    snapshot.metadata.clear();
+    snapshot.restore(store).await
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Saves zone-only state to a file in the data directory: the zone's Secrets, including its token
-//! signing keys, and the VIP leases that cannot be recomputed.
+//! signing keys, the Gateway API objects that were applied to it directly, and the VIP leases that
+//! cannot be recomputed.
 //!
 //! A zone that loses its store recovers everything else from the global control plane. With this
 //! file, it keeps its identity even on another host.
@@ -13,9 +14,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torii_api::resources::system_change;
 use torii_auth::tls::write_private;
-use torii_resource::Resource;
 use torii_resource::kinds::KubernetesService;
+use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
+use torii_resource::{Resource, gateway_api};
 use torii_runtime::clock;
 use torii_store::backup::{Backup, Header};
 use torii_store::{
@@ -66,16 +68,18 @@ pub(crate) fn is_zone_only_kind(kind: &str) -> bool {
     })
 }
 
-/// Returns whether a zone's resources of this kind are saved in the file. KubernetesServices are
-/// not: they change often, and `torii-kube` writes them again. A standby gets them in its snapshot.
-fn is_saved_kind(kind: &str) -> bool {
-    kind != KubernetesService::DESCRIPTOR.name && is_zone_only_kind(kind)
+/// Returns whether `torii-kube` writes a resource again if it is lost. There can be thousands that
+/// change often, so a standby gets them only in its snapshot.
+fn is_from_cluster(resource: &Resource) -> bool {
+    let kind = resource.key.kind.as_str();
+    kind == KubernetesService::DESCRIPTOR.name
+        || gateway_api::is_kind(kind) && resource.label(label::CLUSTER).is_some()
 }
 
 /// Returns whether a successor of this zone restores the resource from the file or recomputes it.
 pub(crate) fn is_local_state(resource: &Resource) -> bool {
-    let is_local =
-        VipLeases::is_zone_owned(&resource.key) || is_saved_kind(resource.key.kind.as_str());
+    let is_local = VipLeases::is_zone_owned(&resource.key)
+        || !is_from_cluster(resource) && is_zone_only_kind(resource.key.kind.as_str());
     is_local && !replica::is_from_global(resource)
 }
 
@@ -87,11 +91,9 @@ fn allocator(view: &View) -> VipAllocator {
 
 /// Returns whether a resource belongs in the file.
 fn should_save(allocator: VipAllocator, resource: &Resource) -> bool {
-    let needs_saving = match VipLeases::is_zone_owned(&resource.key) {
-        true => VipLeases::needs_backup(allocator, resource),
-        false => is_saved_kind(resource.key.kind.as_str()),
-    };
-    needs_saving && !replica::is_from_global(resource)
+    is_local_state(resource)
+        && (!VipLeases::is_zone_owned(&resource.key)
+            || VipLeases::needs_backup(allocator, resource))
 }
 
 fn resources_to_save(view: &View) -> Vec<Resource> {
@@ -156,20 +158,22 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> Result<bool, LocalStat
 }
 
 /// Writes the store's zone-only state to the file if it differs.
-pub(crate) fn save(store: &Store, dir: &Path) {
-    let (path, view) = (dir.join(FILE_NAME), store.view());
-    let resources = resources_to_save(&view);
+pub(crate) fn save(view: &View, dir: &Path) {
+    let (path, resources) = (dir.join(FILE_NAME), resources_to_save(view));
     let up_to_date = read(&path).is_ok_and(|saved| saved == resources);
-    if !up_to_date && let Err(error) = write(&path, &view, resources) {
+    if !up_to_date && let Err(error) = write(&path, view, resources) {
         tracing::warn!(%error, "failed to save zone state file");
     }
 }
 
 /// Keeps the file in sync with the store until the store stops.
 pub(crate) async fn run(store: Store, dir: PathBuf) {
-    let mut changes = store.watch(store.view().revision());
     loop {
-        save(&store, &dir);
+        // One write covers all changes that were made during the previous one.
+        let view = store.view();
+        let mut changes = store.watch(view.revision());
+        save(&view, &dir);
+        drop(view);
         loop {
             match changes.next().await {
                 Some(StoreEvent::Batch(batch)) => {
@@ -264,6 +268,35 @@ mod tests {
         std::fs::write(dir.join(FILE_NAME), "TORIIBK9 with unknown contents").unwrap();
         let error = restore(&other, dir).await.unwrap_err();
         assert!(matches!(error, LocalStateError::Newer { .. }), "{error}");
+    }
+
+    /// On Kubernetes, the file is copied to a Secret, which holds only 1 MiB.
+    #[tokio::test]
+    async fn objects_from_the_cluster_are_not_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path(), "zone").await;
+        let resource = |kind, name, labels: &[(&str, &str)]| {
+            system_change::create(Resource {
+                key: torii_resource::ResourceKey::new(kind, "", name),
+                labels: labels.iter().copied().collect(),
+                spec: Bytes::from_static(b"{}"),
+                created: torii_resource::Stamp::default(),
+                modified: torii_resource::Stamp::default(),
+            })
+        };
+        let kinds = gateway_api::KINDS
+            .iter()
+            .chain(&gateway_api::SUPPORTING_KINDS);
+        let forwarded = kinds.map(|kind| resource(kind, "a.shop", &[(label::CLUSTER, "id")]));
+        let proposal = Proposal {
+            changes: (forwarded.chain([resource("HTTPRoute", "applied.shop", &[])])).collect(),
+            ..Proposal::default()
+        };
+        store.propose(proposal).await.unwrap();
+        save(&store.view(), dir.path());
+        let saved = read(&dir.path().join(FILE_NAME)).unwrap();
+        let names: Vec<_> = saved.iter().map(|saved| &saved.key.name).collect();
+        assert_eq!(names, ["applied.shop"]);
     }
 
     /// A replacement pod starts with an empty store, while applications may still have the old VIPs

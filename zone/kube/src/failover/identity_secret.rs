@@ -34,7 +34,7 @@ const IDENTITY_FILES: [&str; 5] = [
     "own.backup",
 ];
 /// Store directory, which is not saved in the Secret.
-const STORE_DIR: &str = "store";
+pub(super) const STORE_DIR: &str = "store";
 
 /// Contents of the identity files, by file name.
 #[derive(Clone, Default, PartialEq, Eq)]

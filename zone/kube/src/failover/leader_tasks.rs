@@ -12,6 +12,7 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use tokio::sync::Notify;
 use torii_auth::tls::write_private;
+use torii_runtime::Readiness;
 
 use super::dir_watch::DirWatcher;
 use super::identity_secret::{self, ZoneIdentityFiles};
@@ -19,6 +20,7 @@ use super::standby_snapshot::remove_snapshot;
 use crate::cluster::{ApiError, patch_params};
 use crate::config::FailoverFlags;
 use crate::control_plane::ConnectedControlPlane;
+use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink};
 use crate::pods::{self, PodOrigin};
 use crate::run::cluster_id;
 
@@ -35,6 +37,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// that the old leader is gone, which takes 30 seconds after a node failure. A pod that is still
 /// not ready much later cannot reach the global control plane.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time after which proxies are routed to a new leader that still lacks Gateway API objects.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LeaderTasks<'a> {
     pub(super) api: &'a Client,
@@ -65,6 +69,14 @@ impl LeaderTasks<'_> {
                 "failed to delete Dataplanes of deleted pods; `torii-kube run` will retry"
             );
         }
+        if !self.leader_file.exists()
+            && let Err(reason) = self.forward_gateway_api().await
+        {
+            tracing::warn!(
+                reason,
+                "failed to write Gateway API objects to the new store; Gateways may lack routes until `torii-kube run` writes them"
+            );
+        }
         tracing::info!("zone is serving from this pod");
         self.publish().await;
     }
@@ -80,6 +92,24 @@ impl LeaderTasks<'_> {
             namespace: namespace.clone(),
         };
         pods::delete_orphans(self.api, &zone.client, &origin).await
+    }
+
+    /// Writes the cluster's Gateway API objects to the zone. A new store has none, or those of an old
+    /// snapshot, so this runs before proxies are routed to this pod.
+    async fn forward_gateway_api(&self) -> Result<(), String> {
+        let zone = ConnectedControlPlane::connect(&self.flags.data_dir.join(CONTEXT_FILE)).await?;
+        let context = GatewayApiContext {
+            client: self.api.clone(),
+            readiness: Readiness::new(),
+            control_plane: zone.client,
+            cluster: cluster_id(self.api, &self.flags.namespace).await,
+            provisioner: Some(ProvisionerLink::default()),
+        };
+        match tokio::time::timeout(FORWARD_TIMEOUT, gateway_api::forward_once(context)).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err("a watch failed".to_owned()),
+            Err(_) => Err(format!("timed out after {FORWARD_TIMEOUT:?}")),
+        }
     }
 
     /// Publishes the leader label and the identity Secret, and saves the Secret again when the

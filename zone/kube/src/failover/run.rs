@@ -10,7 +10,9 @@ use torii_telemetry::{Metrics, diagnostics};
 
 use super::child::ChildProcess;
 use super::fencing::fence_previous_leader;
-use super::identity_secret::{IdentitySecretError, ZoneIdentityFiles, ZoneIdentitySecret};
+use super::identity_secret::{
+    IdentitySecretError, STORE_DIR, ZoneIdentityFiles, ZoneIdentitySecret,
+};
 use super::leader_tasks::LeaderTasks;
 use super::standby_snapshot::{StandbySnapshot, remove_if_exists};
 use crate::cluster::{self, ClientRetries};
@@ -121,6 +123,9 @@ impl Candidate {
                         // it held.
                         snapshot.on_leader_renewal(self.elector.renewed_elsewhere())?;
                         snapshot.remove_if_stale()?;
+                    }
+                    if !self.flags.data_dir.join(STORE_DIR).exists() {
+                        remove_if_exists(&leader_file)?;
                     }
                     if let Some(identity) = identity {
                         identity.restore(&self.flags.data_dir, &self.flags.identity)?;

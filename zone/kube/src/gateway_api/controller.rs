@@ -90,6 +90,42 @@ struct Controller {
 
 /// Starts the watches and returns the controller's loop, which ends only if a watch task fails.
 pub(crate) fn start(context: GatewayApiContext) -> impl Future<Output = ()> + Send {
+    new_controller(context).run()
+}
+
+/// Makes the control plane's resources match the cluster's objects once, and writes no status.
+/// Retries until that is done. Returns `false` if a watch task fails.
+pub(crate) async fn forward_once(context: GatewayApiContext) -> bool {
+    let mut controller = new_controller(context);
+    loop {
+        let Controller {
+            queue,
+            forwarder,
+            awaited,
+            ..
+        } = &mut controller;
+        let deadline = forwarder.deadline().filter(|_| awaited.is_empty());
+        let Some(batch) = queue.next(deadline).await else {
+            return false;
+        };
+        (batch.events.into_iter()).for_each(|event| controller.handle(event));
+        if controller.select() {
+            let Controller {
+                cache,
+                forwarder,
+                context,
+                ..
+            } = &mut controller;
+            forwarder.enqueue(cache.take_changes().resources);
+            forwarder.flush(cache, context).await;
+            if forwarder.deadline().is_none() {
+                return true;
+            }
+        }
+    }
+}
+
+fn new_controller(context: GatewayApiContext) -> Controller {
     let target = match context.provisioner {
         Some(_) => SyncTarget::Zone,
         None => SyncTarget::Global,
@@ -112,7 +148,7 @@ pub(crate) fn start(context: GatewayApiContext) -> impl Future<Output = ()> + Se
         queue.add_stream(changes.map(ControllerEvent::Infrastructures));
     }
     let lists = WatchedKind::API.map(InitialList::Objects).into_iter();
-    let controller = Controller {
+    Controller {
         context,
         queue,
         awaited: lists.chain([InitialList::Resources]).collect(),
@@ -122,8 +158,7 @@ pub(crate) fn start(context: GatewayApiContext) -> impl Future<Output = ()> + Se
         reports: StatusReports::default(),
         due_statuses: BTreeSet::new(),
         status_writes: JoinSet::new(),
-    };
-    controller.run()
+    }
 }
 
 impl Controller {
@@ -141,14 +176,19 @@ impl Controller {
                     self.on_status_written(key, result);
                 }
             }
-            self.cache.select();
-            if !self.watches_core_kinds && self.cache.selection().has_gateways() {
-                self.watch_core_kinds();
-            }
-            if self.awaited.is_empty() {
+            if self.select() {
                 self.reconcile().await;
             }
         }
+    }
+
+    /// Updates the selection. Returns whether everything that it needs has been listed.
+    fn select(&mut self) -> bool {
+        self.cache.select();
+        if !self.watches_core_kinds && self.cache.selection().has_gateways() {
+            self.watch_core_kinds();
+        }
+        self.awaited.is_empty()
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -15,7 +15,7 @@ use crate::crds;
 
 /// Label that records which cluster a resource came from. Used to find orphaned resources after a
 /// restart.
-pub(crate) const CLUSTER_LABEL: &str = "torii.io/cluster";
+pub(crate) const CLUSTER_LABEL: &str = label::CLUSTER;
 
 /// The cluster that objects come from, and its control plane namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::fixture::Fixture;
+use crate::gateway_api::fixture::{gateway, route, service};
 
 /// Two pods, and a Lease that `pod-1` released without removing its label.
 const OBJECTS: &str = "
@@ -83,4 +84,38 @@ fn leader_saves_zone_identity_and_standby_takes_over() {
         read(&fixture, "pod-0/ca.crt").unwrap()
     );
     assert!(!fixture.log("pod-1").contains("failed to delete Dataplanes"));
+}
+
+/// `torii-kube run` is not started, so only the supervisor can have written the objects.
+#[test]
+#[ignore = "needs Kubernetes"]
+fn new_leader_has_gateway_api_objects_before_proxies_reach_it() {
+    let mut fixture = Fixture::new(46);
+    fixture.install_gateway_api("v1.6.3");
+    fixture.apply(OBJECTS);
+    fixture.apply(
+        "{ apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: { name: torii },
+           spec: { controllerName: torii.io/gateway-controller } }",
+    );
+    fixture.apply(&gateway("edge", "torii", ""));
+    let add_route = |fixture: &Fixture, id| fixture.apply(&(service(id, 1) + &route(id, "edge")));
+    add_route(&fixture, "default/first");
+    fixture.start_failover(0);
+    fixture.wait_for_output(ACTIVE_PODS, "pod/pod-0\n");
+    fixture.start_failover(1);
+
+    add_route(&fixture, "default/second");
+    fixture.stop("pod-0");
+    fixture.wait_for_output(ACTIVE_PODS, "pod/pod-1\n");
+    fs::create_dir(fixture.path(".local/share/torii/zone-east")).unwrap();
+    let context = fixture.path(".local/share/torii/zone-east/context.yaml");
+    fs::copy(fixture.path("pod-1/lead.yaml"), context).unwrap();
+    for resource in [
+        "gateway edge.default",
+        "httproute first.default",
+        "httproute second.default",
+        "backendservice second.default",
+    ] {
+        fixture.zone(&format!("get {resource}"), "").unwrap();
+    }
 }

@@ -388,7 +388,10 @@ impl Fixture {
     /// `3 + number`.
     pub(crate) fn start_failover(&mut self, number: u8) {
         // The supervisor probes the zone on 127.0.0.1, so the port has to be unique instead.
-        let (pod, port) = (format!("pod-{number}"), 25_670 + u16::from(number));
+        let (pod, port) = (
+            format!("pod-{number}"),
+            25_000 + 2 * u16::from(self.subnet) + u16::from(number),
+        );
         let arguments = format!(
             "failover --identity {pod} --initial-leader pod-0 --app torii --data-dir {pod}
              --leader-address https://{}:5682 --diagnostics-address 127.0.0.1:{port}

@@ -1,6 +1,6 @@
 //! Forwarding of Gateway API objects, and their status.
 
-mod fixture;
+pub(crate) mod fixture;
 mod scale;
 
 use std::time::Duration;

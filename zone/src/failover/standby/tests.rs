@@ -2,6 +2,7 @@ use torii_api::resources::system_change::{create, create_secret};
 use torii_auth::TokenFamily;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Dataplane;
+use torii_resource::meta::label;
 
 use super::*;
 use crate::testing::{TestZone, gateway, id};
@@ -73,6 +74,31 @@ async fn empty_zone_restores_from_standby_snapshot() {
     let revision = view.revision();
     restore(&next.store, dir.path()).await.unwrap();
     assert_eq!(next.store.view().revision(), revision);
+    next.shutdown().await;
+}
+
+#[tokio::test]
+async fn cluster_objects_are_restored_without_the_rest() {
+    let (dir, zone) = (tempfile::tempdir().unwrap(), TestZone::synced().await);
+    let route = Resource {
+        key: ResourceKey::new("HTTPRoute", "", "cart.shop"),
+        labels: [(label::CLUSTER, "id")].into_iter().collect(),
+        spec: Bytes::from_static(b"{}"),
+        created: Stamp::default(),
+        modified: Stamp::default(),
+    };
+    zone.commit(vec![create(route.clone())], None).await;
+    let file = File::create(dir.path().join(FILE_NAME)).unwrap();
+    write(&file, &zone.store.view(), Timestamp::UNIX_EPOCH).unwrap();
+    zone.shutdown().await;
+
+    let next = TestZone::new().await;
+    restore_cluster_objects(&next.store, dir.path())
+        .await
+        .unwrap();
+    let view = next.store.view();
+    assert!(view.iter().map(|it| &it.key).eq([&route.key]));
+    assert!(!replica::has_synced(&view) && replica::inherited_since(&view).is_none());
     next.shutdown().await;
 }
 

@@ -111,7 +111,7 @@ pub(super) fn request(proxy: &str, route: &str, path: &str) -> Result<u16, Strin
 
 /// Returns a Gateway with an HTTP listener for the routes of the namespace `default` and of those
 /// with the label `routes=yes`, and with more `listeners`.
-pub(super) fn gateway(name: &str, class: &str, listeners: &str) -> String {
+pub(crate) fn gateway(name: &str, class: &str, listeners: &str) -> String {
     let selector = "{ matchLabels: { routes: 'yes' } }";
     format!(
         "---
@@ -131,7 +131,7 @@ spec:
 
 /// Returns the route `NAMESPACE/NAME` for the host `NAME.test`. It redirects `/plain`, and sends
 /// `/backend` to the Service with its name. `parents` are Gateway names, separated by spaces.
-pub(super) fn route(id: &str, parents: &str) -> String {
+pub(crate) fn route(id: &str, parents: &str) -> String {
     let (namespace, name) = id.split_once('/').unwrap();
     let parents = parents
         .split(' ')
@@ -156,7 +156,7 @@ spec:
 
 /// Returns the Service `NAMESPACE/NAME` and a slice with the endpoint `192.0.2.{host}`, which gets
 /// no request.
-pub(super) fn service(id: &str, host: u8) -> String {
+pub(crate) fn service(id: &str, host: u8) -> String {
     let (namespace, name) = id.split_once('/').unwrap();
     format!(
         "---
