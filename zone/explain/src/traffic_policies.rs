@@ -62,7 +62,7 @@ pub(crate) fn upstream(traffic: &ir::TrafficPolicy, clusters: &[RouteCluster<'_>
         if breaker.sources.iter().any(is_target_ref) {
             parts.push(describe_circuit_breaker(breaker));
         }
-        let check = cluster.health_check.as_ref();
+        let check = cluster.health_check.as_deref();
         parts.extend(
             check
                 .filter(|check| check.sources.iter().any(is_target_ref))

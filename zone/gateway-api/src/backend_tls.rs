@@ -1,6 +1,6 @@
 //! Resolves BackendTLSPolicies, and selects the one that applies to a port of a Service.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
@@ -8,8 +8,8 @@ use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 use torii_resource::hostname;
 
-use crate::dependencies::remove_member;
 use crate::model::ResolvedBackendTls;
+use crate::multimap::MultiMap;
 use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 
@@ -105,7 +105,7 @@ fn validate(spec: &api::BackendValidation) -> Result<(Vec<String>, Vec<String>),
 #[derive(Debug, Default)]
 pub(crate) struct TlsPolicyTable {
     by_key: BTreeMap<ResourceKey, CheckedTlsPolicy>,
-    by_service: BTreeMap<NamespacedName, BTreeSet<ResourceKey>>,
+    by_service: MultiMap<NamespacedName, ResourceKey>,
 }
 
 impl TlsPolicyTable {
@@ -122,11 +122,11 @@ impl TlsPolicyTable {
             .into_iter()
             .flat_map(|old| old.targets)
         {
-            remove_member(&mut self.by_service, &service, key);
+            self.by_service.remove(service.clone(), key.clone());
             services.push(service);
         }
         for (service, _) in new.iter().flat_map(|new| &new.targets) {
-            (self.by_service.entry(service.clone()).or_default()).insert(key.clone());
+            self.by_service.insert(service.clone(), key.clone());
             services.push(service.clone());
         }
         self.by_key.extend(new.map(|new| (key.clone(), new)));
@@ -141,7 +141,7 @@ impl TlsPolicyTable {
         &'a self,
         service: &NamespacedName,
     ) -> impl Iterator<Item = &'a CheckedTlsPolicy> + use<'a> {
-        let keys = self.by_service.get(service).into_iter().flatten();
+        let keys = self.by_service.get(service);
         keys.filter_map(|key| self.by_key.get(key))
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use torii_resource::gateway_api::NamespacedName;
 
 use crate::backend::MeshBackend;
+use crate::multimap::MultiMap;
 
 /// An input of the resolver, whether or not it exists.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,8 +28,8 @@ pub(crate) enum ResolverInput {
 /// The inputs of results of one type, and the results that must be recomputed.
 #[derive(Debug)]
 pub(crate) struct InputIndex<K> {
-    inputs: BTreeMap<K, Vec<ResolverInput>>,
-    readers: BTreeMap<ResolverInput, BTreeSet<K>>,
+    inputs: BTreeMap<Arc<K>, Vec<ResolverInput>>,
+    readers: MultiMap<ResolverInput, Arc<K>>,
     pub(crate) dirty: BTreeSet<K>,
 }
 
@@ -36,7 +37,7 @@ impl<K> Default for InputIndex<K> {
     fn default() -> Self {
         Self {
             inputs: BTreeMap::new(),
-            readers: BTreeMap::new(),
+            readers: MultiMap::default(),
             dirty: BTreeSet::new(),
         }
     }
@@ -45,38 +46,25 @@ impl<K> Default for InputIndex<K> {
 impl<K: Ord + Clone> InputIndex<K> {
     /// Replaces the inputs of a result.
     pub(crate) fn set(&mut self, key: &K, inputs: BTreeSet<ResolverInput>) {
-        for input in self.inputs.remove(key).into_iter().flatten() {
-            remove_member(&mut self.readers, &input, key);
+        let key = Arc::new(key.clone());
+        for input in self.inputs.remove(&key).into_iter().flatten() {
+            self.readers.remove(input, key.clone());
         }
         for input in &inputs {
-            (self.readers.entry(input.clone()).or_default()).insert(key.clone());
+            self.readers.insert(input.clone(), key.clone());
         }
         if !inputs.is_empty() {
-            self.inputs.insert(key.clone(), Vec::from_iter(inputs));
+            self.inputs.insert(key, Vec::from_iter(inputs));
         }
     }
 
     /// Marks the results that read `input`.
     pub(crate) fn invalidate(&mut self, input: &ResolverInput) {
-        let readers = self.readers.get(input).into_iter().flatten();
-        self.dirty.extend(readers.cloned());
+        let readers = self.readers.get(input);
+        self.dirty.extend(readers.map(|key| K::clone(key)));
     }
 
     pub(crate) fn is_read(&self, input: &ResolverInput) -> bool {
-        self.readers.contains_key(input)
-    }
-}
-
-/// Removes a member from a set, and the set from the map if it is then empty.
-pub(crate) fn remove_member<K: Ord, V: Ord>(
-    map: &mut BTreeMap<K, BTreeSet<V>>,
-    key: &K,
-    member: &V,
-) {
-    if map
-        .get_mut(key)
-        .is_some_and(|set| set.remove(member) && set.is_empty())
-    {
-        map.remove(key);
+        self.readers.get(input).next().is_some()
     }
 }

@@ -124,7 +124,7 @@ impl GatewayListeners {
         reader
             .inputs
             .insert(ResolverInput::ListenerSets(name.clone()));
-        let keys = objects.sets_by_gateway.get(name).into_iter().flatten();
+        let keys = objects.sets_by_gateway.get(name);
         let mut sets: Vec<_> = keys
             .filter_map(|key| objects.listener_sets.get(key))
             .collect();

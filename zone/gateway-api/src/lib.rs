@@ -9,6 +9,7 @@ mod dependencies;
 mod gateway;
 mod listener;
 mod model;
+mod multimap;
 mod objects;
 mod reference;
 mod resolver;

@@ -11,6 +11,7 @@ use imbl::OrdMap;
 
 use torii_ir::tls::{CaBundle, ServerCertificate};
 use torii_ir::{self as ir, HeaderEdits, HttpMatch, PathRewrite, ResourceRef, Source};
+use torii_resource::ResourceKey;
 use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, SourceMeta};
 
 /// An accepted Gateway, with the listeners of its ListenerSets.
@@ -121,6 +122,11 @@ pub enum RouteKind {
 impl RouteKind {
     /// All kinds.
     pub const ALL: [Self; 5] = [Self::Http, Self::Grpc, Self::Tls, Self::Tcp, Self::Udp];
+
+    /// Returns the kind of a resource, or `None` if it is not a route.
+    pub fn of(key: &ResourceKey) -> Option<Self> {
+        (Self::ALL.into_iter()).find(|kind| kind.name() == key.kind.as_str())
+    }
 
     /// Returns the name of the kind, such as `HTTPRoute`.
     pub const fn name(self) -> &'static str {

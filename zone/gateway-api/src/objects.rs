@@ -1,6 +1,6 @@
 //! The decoded objects, indexed by the names that references use.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_ir::tls::{CaBundle, ServerCertificate};
@@ -9,8 +9,9 @@ use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey};
 
-use crate::dependencies::{ResolverInput, remove_member};
+use crate::dependencies::ResolverInput;
 use crate::model::RouteKind;
+use crate::multimap::MultiMap;
 use crate::route::RouteSpec;
 
 /// A decoded object.
@@ -31,14 +32,14 @@ impl<T> ApiObject<T> {
 #[derive(Debug)]
 pub(crate) struct ObjectTable<T> {
     by_key: BTreeMap<ResourceKey, Arc<ApiObject<T>>>,
-    by_name: BTreeMap<NamespacedName, BTreeSet<ResourceKey>>,
+    by_name: MultiMap<NamespacedName, ResourceKey>,
 }
 
 impl<T> Default for ObjectTable<T> {
     fn default() -> Self {
         Self {
             by_key: BTreeMap::new(),
-            by_name: BTreeMap::new(),
+            by_name: MultiMap::default(),
         }
     }
 }
@@ -50,10 +51,10 @@ impl<T> ObjectTable<T> {
     fn put(&mut self, key: &ResourceKey, new: Option<ApiObject<T>>) -> Versions<T> {
         let (before, new) = (self.by_key.remove(key), new.map(Arc::new));
         if let Some(before) = &before {
-            remove_member(&mut self.by_name, &before.meta.name, key);
+            self.by_name.remove(before.meta.name.clone(), key.clone());
         }
         if let Some(new) = &new {
-            (self.by_name.entry(new.meta.name.clone()).or_default()).insert(key.clone());
+            self.by_name.insert(new.meta.name.clone(), key.clone());
             self.by_key.insert(key.clone(), new.clone());
         }
         [before, new]
@@ -68,7 +69,7 @@ impl<T> ObjectTable<T> {
         &'a self,
         name: &NamespacedName,
     ) -> impl Iterator<Item = &'a Arc<ApiObject<T>>> + use<'a, T> {
-        let keys = self.by_name.get(name).into_iter().flatten();
+        let keys = self.by_name.get(name);
         keys.filter_map(|key| self.by_key.get(key))
     }
 
@@ -89,9 +90,9 @@ impl<T> ObjectTable<T> {
         &'a self,
         namespace: &'a str,
     ) -> impl Iterator<Item = &'a Arc<ApiObject<T>>> {
-        let names = self.by_name.range(NamespacedName::new(namespace, "")..);
+        let names = self.by_name.iter_from(NamespacedName::new(namespace, ""));
         let names = names.take_while(move |(name, _)| *name.namespace == *namespace);
-        (names.flat_map(|(_, keys)| keys)).filter_map(|key| self.by_key.get(key))
+        names.filter_map(|(_, key)| self.by_key.get(key))
     }
 }
 
@@ -122,8 +123,10 @@ pub(crate) struct ApiObjects {
     pub(crate) classes: ObjectTable<api::GatewayClass>,
     pub(crate) gateways: ObjectTable<MeshedGateway>,
     pub(crate) listener_sets: ObjectTable<api::ListenerSet>,
-    pub(crate) sets_by_gateway: BTreeMap<NamespacedName, BTreeSet<ResourceKey>>,
-    pub(crate) routes: ObjectTable<RouteSpec>,
+    pub(crate) sets_by_gateway: MultiMap<NamespacedName, ResourceKey>,
+    /// Not decoded, because a spec shares its bytes with the store, and is needed only to resolve
+    /// the route. See [`Self::route`].
+    pub(crate) routes: BTreeMap<ResourceKey, Arc<Resource>>,
     pub(crate) grants: ObjectTable<api::ReferenceGrant>,
     pub(crate) policies: ObjectTable<api::BackendTLSPolicy>,
     pub(crate) namespaces: ObjectTable<api::KubernetesNamespace>,
@@ -165,6 +168,17 @@ impl ObjectChange {
             },
             spec: convert(spec),
         })
+    }
+
+    fn decode_route(&mut self, resource: &Resource) -> Option<ApiObject<RouteSpec>> {
+        let route = Some(resource);
+        match RouteKind::of(&resource.key)? {
+            RouteKind::Http => self.decode::<api::HTTPRoute, _>(route, RouteSpec::from),
+            RouteKind::Grpc => self.decode::<api::GRPCRoute, _>(route, RouteSpec::from),
+            RouteKind::Tls => self.decode::<api::TLSRoute, _>(route, RouteSpec::from),
+            RouteKind::Tcp => self.decode::<api::TCPRoute, _>(route, RouteSpec::from),
+            RouteKind::Udp => self.decode::<api::UDPRoute, _>(route, RouteSpec::from),
+        }
     }
 
     /// Stores an object that others refer to by name.
@@ -237,32 +251,20 @@ impl ApiObjects {
                 }
             }
             "BackendService" => self.put_service(object, &mut change),
-            kind => {
-                let new = match RouteKind::ALL
-                    .into_iter()
-                    .find(|route| route.name() == kind)
-                {
-                    Some(RouteKind::Http) => {
-                        change.decode::<api::HTTPRoute, _>(resource, RouteSpec::from)
-                    }
-                    Some(RouteKind::Grpc) => {
-                        change.decode::<api::GRPCRoute, _>(resource, RouteSpec::from)
-                    }
-                    Some(RouteKind::Tls) => {
-                        change.decode::<api::TLSRoute, _>(resource, RouteSpec::from)
-                    }
-                    Some(RouteKind::Tcp) => {
-                        change.decode::<api::TCPRoute, _>(resource, RouteSpec::from)
-                    }
-                    Some(RouteKind::Udp) => {
-                        change.decode::<api::UDPRoute, _>(resource, RouteSpec::from)
-                    }
-                    None => None,
+            _ => {
+                let valid = resource.filter(|route| change.decode_route(route).is_some());
+                match valid {
+                    Some(route) => self.routes.insert(key.clone(), Arc::new(route.clone())),
+                    None => self.routes.remove(key),
                 };
-                self.routes.put(key, new);
             }
         }
         change
+    }
+
+    /// Decodes a route.
+    pub(crate) fn route(&self, key: &ResourceKey) -> Option<ApiObject<RouteSpec>> {
+        ObjectChange::default().decode_route(self.routes.get(key)?)
     }
 
     fn put_listener_set(
@@ -284,10 +286,8 @@ impl ApiObjects {
                 continue;
             };
             match is_current {
-                true => drop(
-                    (self.sets_by_gateway.entry(gateway.clone()).or_default()).insert(key.clone()),
-                ),
-                false => remove_member(&mut self.sets_by_gateway, &gateway, key),
+                true => self.sets_by_gateway.insert(gateway.clone(), key.clone()),
+                false => self.sets_by_gateway.remove(gateway.clone(), key.clone()),
             }
             change.inputs.push(ResolverInput::ListenerSets(gateway));
         }
@@ -298,7 +298,11 @@ impl ApiObjects {
         (key, resource): (&ResourceKey, Option<&Resource>),
         change: &mut ObjectChange,
     ) {
-        let new = change.decode::<api::BackendService, _>(resource, |spec| spec);
+        let new = change.decode::<api::BackendService, _>(resource, |mut spec| {
+            spec.ports.shrink_to_fit();
+            (spec.ports.iter_mut()).for_each(|port| port.endpoints.shrink_to_fit());
+            spec
+        });
         let versions = self.services.put(key, new);
         let [before, after] = versions.each_ref().map(|version| {
             let service = version.as_ref()?;

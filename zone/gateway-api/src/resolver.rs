@@ -57,6 +57,9 @@ struct GatewayBackends {
     mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
 }
 
+/// A port of a Service, and a Gateway whose routes use it.
+type ServiceUser = (ServicePortUse, NamespacedName);
+
 /// Resolves the Gateway API objects of a zone. The result depends only on the current objects, not
 /// on the order of changes.
 #[derive(Debug, Default)]
@@ -73,12 +76,12 @@ pub struct GatewayResolver {
     rivals: RivalIndex,
     listener_routes: BTreeMap<ListenerKey, ListenerRoutes>,
     backends: BTreeMap<NamespacedName, GatewayBackends>,
-    /// The number of routes of each Gateway that use a port, by Service.
-    service_users: BTreeMap<NamespacedName, BTreeMap<(ServicePortUse, NamespacedName), usize>>,
+    /// The number of routes of each Gateway that use a port.
+    service_users: BTreeMap<ServiceUser, usize>,
     mesh_lookups: MeshLookups,
     dirty_services: BTreeSet<NamespacedName>,
     dirty_outputs: BTreeSet<NamespacedName>,
-    resolved: BTreeMap<NamespacedName, Arc<ResolvedGateway>>,
+    resolved: OrdMap<NamespacedName, Arc<ResolvedGateway>>,
     statuses: ObjectStatuses,
 }
 
@@ -153,6 +156,11 @@ impl GatewayResolver {
     /// Returns a Gateway that proxies may serve.
     pub fn gateway(&self, name: &NamespacedName) -> Option<&Arc<ResolvedGateway>> {
         self.resolved.get(name)
+    }
+
+    /// Returns all Gateways that proxies may serve.
+    pub fn gateways(&self) -> &OrdMap<NamespacedName, Arc<ResolvedGateway>> {
+        &self.resolved
     }
 
     /// Returns the status of every object that has one. A route whose parents are all unknown has a
@@ -255,29 +263,37 @@ impl GatewayResolver {
         }
     }
 
+    fn users_of(&self, service: &NamespacedName) -> impl Iterator<Item = &ServiceUser> {
+        let first = ServicePortUse {
+            service: service.clone(),
+            port: 0,
+            usage: BackendUse::Http,
+        };
+        let users = self
+            .service_users
+            .range((first, NamespacedName::default())..);
+        let users = users.map(|(user, _)| user);
+        users.take_while(move |(used, _)| used.service == *service)
+    }
+
     /// Updates the ports of a Service in the Gateways that use them.
     fn update_service(&mut self, service: &NamespacedName) {
-        let Some(users) = self.service_users.get_mut(service) else {
-            return;
-        };
-        users.retain(|(used, gateway), routes| {
-            let resolved =
-                (*routes > 0).then(|| resolve_service(used, &self.objects, &self.policies));
-            let (resolved, backends) = (
-                resolved.flatten(),
-                self.backends.entry(gateway.clone()).or_default(),
-            );
-            if backends.services.get(used).map(|old| &**old) != resolved.as_ref() {
+        for user in Vec::from_iter(self.users_of(service).cloned()) {
+            let resolved = if self.service_users.get(&user) == Some(&0) {
+                self.service_users.remove(&user);
+                None
+            } else {
+                resolve_service(&user.0, &self.objects, &self.policies)
+            };
+            let (used, gateway) = user;
+            let backends = self.backends.entry(gateway.clone()).or_default();
+            if backends.services.get(&used).map(|old| &**old) != resolved.as_ref() {
                 match resolved {
-                    Some(resolved) => backends.services.insert(used.clone(), Arc::new(resolved)),
-                    None => backends.services.remove(used),
+                    Some(resolved) => backends.services.insert(used, Arc::new(resolved)),
+                    None => backends.services.remove(&used),
                 };
-                self.dirty_outputs.insert(gateway.clone());
+                self.dirty_outputs.insert(gateway);
             }
-            *routes > 0
-        });
-        if users.is_empty() {
-            self.service_users.remove(service);
         }
     }
 
@@ -290,11 +306,8 @@ impl GatewayResolver {
             let users = policy
                 .targets
                 .iter()
-                .filter_map(|(service, _)| self.service_users.get(service));
-            let gateways: BTreeSet<_> = users
-                .flat_map(BTreeMap::keys)
-                .map(|(_, name)| name)
-                .collect();
+                .flat_map(|(service, _)| self.users_of(service));
+            let gateways: BTreeSet<_> = users.map(|(_, name)| name).collect();
             let ancestors = gateways.into_iter().map(|gateway| ParentStatus {
                 parent_ref: ParentRef {
                     group: Some(api::GROUP.to_owned()),

@@ -34,7 +34,7 @@ pub struct Cluster {
     pub circuit_breaker: CircuitBreaker,
     /// Active health checking.
     #[serde(skip_serializing_if = "is_default")]
-    pub health_check: Option<HealthCheck>,
+    pub health_check: Option<Box<HealthCheck>>,
     /// `None` means round robin.
     #[serde(skip_serializing_if = "is_default")]
     pub balancer: Option<Balancer>,

@@ -73,7 +73,7 @@ pub struct VirtualHost {
     /// The retries that most routes have. Each route still has its own final value; this only lets
     /// the renderer write the common one once.
     #[serde(skip)]
-    pub common_retry: Option<Retry>,
+    pub common_retry: Option<Arc<Retry>>,
     /// In order of [precedence](Route::precedence). The first match wins.
     pub routes: Vec<Arc<Route>>,
     /// The response to every request. Set only if there are no routes.

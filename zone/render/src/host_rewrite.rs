@@ -38,7 +38,7 @@ impl HostRewriter {
                 self.output.remove(TypeUrl::Route, name);
                 continue;
             };
-            let hosts = self.hosts.entry(name.clone()).or_default();
+            let mut hosts = RewrittenHosts::new();
             let body = applies(resource).then(|| {
                 wire::rewrite_fields(&resource.body, &[VIRTUAL_HOSTS], |host| {
                     let result = previous.remove(host).unwrap_or_else(|| change(host));
@@ -47,6 +47,10 @@ impl HostRewriter {
                     result
                 })
             });
+            // When a route configuration with one host changes, that host has usually changed too.
+            if hosts.len() > 1 {
+                self.hosts.insert(name.clone(), hosts);
+            }
             let rewritten = match body.flatten() {
                 None => resource.clone(),
                 Some(body) => Arc::new(XdsResource {

@@ -278,6 +278,7 @@ fn sorted(names: impl IntoIterator<Item = Arc<str>>) -> Vec<Arc<str>> {
     let mut names: Vec<_> = names.into_iter().collect();
     names.sort_unstable();
     names.dedup();
+    names.shrink_to_fit();
     names
 }
 

@@ -10,6 +10,7 @@ mod http;
 mod listeners;
 mod service;
 mod stream;
+pub(crate) mod xds_names;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

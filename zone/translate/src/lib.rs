@@ -26,6 +26,7 @@ pub mod traffic;
 pub mod upstream;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};
+pub use gateway_api::xds_names::{listener_uses, route_uses};
 pub use kuma::permission::allowed_by;
 
 #[cfg(test)]

@@ -69,11 +69,8 @@ pub(crate) fn apply_to_cluster(
             spec,
             hostname,
         };
-        cluster.health_check = Some(health_check::translate(
-            &merged,
-            target,
-            cluster.health_check.take(),
-        ));
+        let legacy = cluster.health_check.take().map(|check| *check);
+        cluster.health_check = Some(Box::new(health_check::translate(&merged, target, legacy)));
     }
     if let Some(merged) = matched.to::<MeshLoadBalancingStrategy>(destination, &[]) {
         load_balancer::apply(&merged, cluster);

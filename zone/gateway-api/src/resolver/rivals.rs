@@ -1,30 +1,29 @@
 //! Finds the HTTPRoutes and GRPCRoutes whose hostnames intersect with those of a route of the other
 //! kind (`GRPCRouteSpec.hostnames`). A route that lists no hostname has no such rivals.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
 
-use crate::dependencies::remove_member;
 use crate::model::{ResolvedRoute, RouteKind, intersection};
+use crate::multimap::MultiMap;
 
 /// Routes by their kind and by each hostname. That is reversed, so that the names under a wildcard
 /// are adjacent.
 #[derive(Debug, Default)]
-pub(super) struct RivalIndex(BTreeMap<(RouteKind, String), BTreeSet<ResourceKey>>);
+pub(super) struct RivalIndex(MultiMap<(RouteKind, String), ResourceKey>);
 
 impl RivalIndex {
     pub(super) fn insert(&mut self, key: &ResourceKey, route: &ResolvedRoute) {
         for name in reversed(route.kind, &route.hostnames) {
-            let routes = self.0.entry((route.kind, name)).or_default();
-            routes.insert(key.clone());
+            self.0.insert((route.kind, name), key.clone());
         }
     }
 
     pub(super) fn remove(&mut self, key: &ResourceKey, route: &ResolvedRoute) {
         for name in reversed(route.kind, &route.hostnames) {
-            remove_member(&mut self.0, &(route.kind, name), key);
+            self.0.remove((route.kind, name), key.clone());
         }
     }
 
@@ -39,13 +38,13 @@ impl RivalIndex {
             let dots = name.match_indices('.');
             let wildcards = dots.map(|(dot, _)| format!("{}*", &name[..=dot]));
             for covering in wildcards.chain([name.clone()]) {
-                found.extend(self.0.get(&(other, covering)).into_iter().flatten());
+                found.extend(self.0.get(&(other, covering)));
             }
             if let Some(domain) = name.strip_suffix('*') {
-                let later = self.0.range((other, domain.to_owned())..);
+                let later = self.0.iter_from((other, domain.to_owned()));
                 let covered = later
                     .take_while(|((kind, name), _)| *kind == other && name.starts_with(domain));
-                found.extend(covered.flat_map(|(_, routes)| routes));
+                found.extend(covered.map(|(_, route)| route));
             }
         }
         found

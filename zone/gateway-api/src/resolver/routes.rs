@@ -4,18 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PARTIALLY_INVALID, ParentStatus,
 };
+use torii_resource::gateway_api::{NamespacedName, SourceMeta};
 
 use super::rivals::common_hostname;
 use super::{GatewayResolver, set_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::model::{BackendTarget, BackendUse, ResolvedRoute, RouteKind};
-use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
-use crate::route::{ListenerKey, ParentAttachment, RouteSpec, attach};
+use crate::route::{ListenerKey, ParentAttachment, attach};
 use crate::rule::CheckedRules;
 
 /// A route and everything that it adds to Gateways.
@@ -24,17 +23,20 @@ pub(super) struct AttachedRoute {
     route: Arc<ResolvedRoute>,
     is_accepted: bool,
     /// Each with the form of the route that it serves.
-    listeners: Vec<(ListenerKey, Arc<ResolvedRoute>)>,
-    gateways: Vec<NamespacedName>,
-    backends: Vec<BackendTarget>,
+    listeners: Box<[(ListenerKey, Arc<ResolvedRoute>)]>,
+    gateways: Box<[NamespacedName]>,
+    backends: Box<[BackendTarget]>,
 }
 
 /// Decides between an HTTPRoute and a GRPCRoute. The smaller one wins.
 type Age = (i64, String, RouteKind);
 
-fn age(route: &ApiObject<RouteSpec>) -> Age {
-    let meta = &route.meta;
-    (meta.created, meta.name.to_string(), route.spec.kind)
+fn age(meta: &SourceMeta) -> Option<Age> {
+    Some((
+        meta.created,
+        meta.name.to_string(),
+        RouteKind::of(&meta.key)?,
+    ))
 }
 
 impl AttachedRoute {
@@ -48,9 +50,8 @@ impl GatewayResolver {
     /// Resolves the oldest route first, because a route depends on the listeners of older rivals.
     pub(super) fn update_routes(&mut self, mesh: MeshServiceLookup<'_>) {
         let dirty = std::mem::take(&mut self.route_inputs.dirty).into_iter();
-        let mut queue: BTreeSet<_> = dirty
-            .map(|key| (self.objects.routes.get(&key).map(|route| age(route)), key))
-            .collect();
+        let age_of = |key: &_| age(&SourceMeta::of(self.objects.routes.get(key)?));
+        let mut queue: BTreeSet<_> = dirty.map(|key| (age_of(&key), key)).collect();
         while let Some((_, key)) = queue.pop_first() {
             let (new, status) = self.resolve_route(&key, mesh).unzip();
             set_status(&mut self.statuses, &key, status);
@@ -89,14 +90,14 @@ impl GatewayResolver {
         key: &ResourceKey,
         mesh: MeshServiceLookup<'_>,
     ) -> Option<(AttachedRoute, ObjectStatus)> {
-        let Some(route) = self.objects.routes.get(key) else {
+        let Some(route) = &self.objects.route(key) else {
             self.route_inputs.set(key, BTreeSet::new());
             return None;
         };
         let mut reader = ObjectReader::new(&self.objects);
         let mut attachments = attach(route, &self.parents, &mut reader);
         for (_, rival) in self.rivals_of(route.spec.kind, &route.spec.hostnames) {
-            if rival.age() < age(route) {
+            if Some(rival.age()) < age(&route.meta) {
                 yield_to(&mut attachments, &route.spec.hostnames, rival);
             }
         }
@@ -153,17 +154,18 @@ impl GatewayResolver {
                 .collect(),
             ..ObjectStatus::default()
         };
-        let resolved = |rules: CheckedRules| {
+        let resolved = |rules: &CheckedRules| {
             Arc::new(ResolvedRoute {
                 resource: route.resource.clone(),
                 name: route.meta.name.clone(),
                 created: route.meta.created,
                 kind: route.spec.kind,
                 hostnames: route.spec.hostnames.clone(),
-                rules: rules.rules,
+                // The copy has no spare capacity, which is most of a small route's size.
+                rules: rules.rules.clone(),
             })
         };
-        let (route, terminated) = (resolved(rules), terminated.map(resolved));
+        let (route, terminated) = (resolved(&rules), terminated.as_ref().map(resolved));
         let listeners = passes_through.into_iter().map(|(key, is_passthrough)| {
             let form = terminated.as_ref().filter(|_| !is_passthrough);
             (key, form.unwrap_or(&route).clone())
@@ -172,8 +174,8 @@ impl GatewayResolver {
             listeners: listeners.collect(),
             route,
             is_accepted,
-            gateways: Vec::from_iter(gateways),
-            backends: Vec::from_iter(used),
+            gateways: Box::from_iter(gateways),
+            backends: Box::from_iter(used),
         };
         Some((attached, status))
     }
@@ -199,8 +201,8 @@ impl GatewayResolver {
             for backend in &attached.backends {
                 match backend {
                     BackendTarget::Service(used) => {
-                        let users = self.service_users.entry(used.service.clone()).or_default();
-                        let count = users.entry((used.clone(), gateway.clone())).or_default();
+                        let user = (used.clone(), gateway.clone());
+                        let count = self.service_users.entry(user).or_default();
                         *count = step(*count);
                         self.dirty_services.insert(used.service.clone());
                     }

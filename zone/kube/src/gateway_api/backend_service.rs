@@ -26,7 +26,7 @@ pub(super) fn service_ports(service: Service) -> BackendService {
     });
     BackendService {
         is_external_name: spec.type_.as_deref() == Some("ExternalName"),
-        ports: ports.collect(),
+        ports: Box::<[_]>::from_iter(ports).into(),
     }
 }
 
@@ -36,9 +36,9 @@ pub(super) struct SliceEndpoints {
     /// Name of the Service.
     pub(super) service: String,
     /// Name and number of each port.
-    ports: Vec<(String, u16)>,
+    ports: Box<[(String, u16)]>,
     /// Each address, and whether it is terminating.
-    addresses: Vec<(IpAddr, bool)>,
+    addresses: Box<[(IpAddr, bool)]>,
 }
 
 impl SliceEndpoints {

@@ -246,7 +246,7 @@ impl PodCache {
             .into_iter()
             .map(|pod| Some(self.mesh(pod.filter(|pod| pod.has_inbounds())?)));
         let others = self.other_pods.in_namespace(namespace);
-        let others = others.filter(|labels| service.selects(labels));
+        let others = others.filter(|labels| service.selects_by(|key| labels.get(key)));
         convert_service(&service, pods.chain(others.map(|_| None)), templates)
     }
 

@@ -57,7 +57,7 @@ pub(super) fn mesh_services(
         }
     };
     if !service.is_headless() {
-        let mut tags = service.spec.selector.clone();
+        let mut tags = StringMap::from(&service.spec.selector);
         // Inbounds have no tags for such labels, and an empty selector would match the namespace.
         let is_dropped =
             |(key, value): (&String, &String)| key.contains("kuma.io/") || value.is_empty();

@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::core::ObjectMeta;
 use kube::{Resource, ResourceExt as _};
 use serde::{Deserialize, Deserializer};
+use torii_resource::CompactMap;
 
 /// Labels or annotations.
 pub(crate) type StringMap = BTreeMap<String, String>;
@@ -138,7 +139,7 @@ pub(super) struct SlimLoadBalancerIngress {
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimServiceSpec {
     pub(super) r#type: String,
-    pub(super) selector: StringMap,
+    pub(super) selector: CompactMap,
     pub(super) ports: Vec<SlimServicePort>,
     #[serde(rename = "clusterIP")]
     pub(super) cluster_ip: String,
@@ -275,8 +276,13 @@ impl SlimPod {
 impl SlimService {
     /// Returns `true` if the Service selects pods with these labels.
     pub(super) fn selects(&self, labels: &StringMap) -> bool {
+        self.selects_by(|key| labels.get(key).map(String::as_str))
+    }
+
+    /// Like [`Self::selects`], with a function that returns the value of a label.
+    pub(super) fn selects_by<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         let selector = &self.spec.selector;
-        !selector.is_empty() && (selector.iter()).all(|(key, value)| labels.get(key) == Some(value))
+        !selector.is_empty() && (selector.iter()).all(|(key, value)| label(key) == Some(value))
     }
 
     /// Returns the `kuma.io/service` tag of a port (kubernetes §2.4.1).

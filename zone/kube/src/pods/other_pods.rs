@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kube::ResourceExt as _;
 use kube::runtime::watcher::Event;
+use torii_resource::CompactMap;
 
 use super::observed::{SlimPod, StringMap};
 use crate::cluster::{Guarded, GuardedEvent, NamespacedName, namespaced_name};
 
-type LabelsByPod = BTreeMap<NamespacedName, StringMap>;
+type LabelsByPod = BTreeMap<NamespacedName, CompactMap>;
 
 /// The running pods without a proxy.
 #[derive(Debug, Default)]
@@ -24,7 +25,7 @@ impl OtherPods {
     pub(super) fn apply(&mut self, event: &GuardedEvent<SlimPod>) -> Vec<(String, StringMap)> {
         let labels = |pod: &Guarded<SlimPod>| {
             let pod = pod.0.as_ref().ok()?;
-            (!pod.may_have_proxy() && !pod.is_not_running()).then(|| pod.labels().clone())
+            (!pod.may_have_proxy() && !pod.is_not_running()).then(|| pod.labels().into())
         };
         match event {
             Event::Init => self.listed.clear(),
@@ -52,13 +53,13 @@ impl OtherPods {
     pub(super) fn in_namespace<'a>(
         &'a self,
         namespace: &'a str,
-    ) -> impl Iterator<Item = &'a StringMap> {
+    ) -> impl Iterator<Item = &'a CompactMap> {
         let pods = self.current.range((namespace.to_owned(), String::new())..);
         pods.take_while(move |((other, _), _)| other == namespace)
             .map(|(_, labels)| labels)
     }
 
-    fn put(&mut self, id: NamespacedName, labels: Option<StringMap>) -> Vec<(String, StringMap)> {
+    fn put(&mut self, id: NamespacedName, labels: Option<CompactMap>) -> Vec<(String, StringMap)> {
         if self.current.get(&id) == labels.as_ref() {
             return Vec::new();
         }
@@ -67,6 +68,8 @@ impl OtherPods {
             None => self.current.remove(&id),
         };
         let versions = before.into_iter().chain(labels);
-        versions.map(|labels| (id.0.clone(), labels)).collect()
+        versions
+            .map(|labels| (id.0.clone(), (&labels).into()))
+            .collect()
     }
 }

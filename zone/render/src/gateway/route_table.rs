@@ -91,7 +91,7 @@ impl EncodedTable {
         old: Option<&EncodedHost>,
         tags: &str,
     ) -> (Bytes, Vec<usize>) {
-        let retry = host.common_retry.as_ref().map(retry::policy);
+        let retry = host.common_retry.as_deref().map(retry::policy);
         let context = HostContext {
             tags,
             retry: retry.as_ref(),

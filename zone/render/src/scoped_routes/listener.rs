@@ -12,7 +12,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::{Message as _, Name as _};
 
-use torii_proto::descriptor;
 use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action as MutationAction;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
@@ -38,7 +37,7 @@ use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation
 use torii_ir::format;
 
 use crate::gateway::filter_chain::GZIP_FILTER;
-use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion};
+use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::scoped_routes::{
     ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, is_policy_filter, scope_key,
 };
@@ -74,7 +73,7 @@ pub(super) fn to_scoped(
             *config = wire::any(&manager);
         }
     }
-    let body = descriptor::canonical(TypeUrl::Listener.as_str(), &listener.encode_to_vec()).ok()?;
+    let body = listener.encode_to_vec();
     let mut scoped = XdsResource {
         version: XdsResourceVersion::from_body(&body),
         body: Bytes::from(body),

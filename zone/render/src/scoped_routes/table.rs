@@ -189,7 +189,7 @@ impl Table {
             .iter()
             .map(|host| scope(&original.name, host, &name));
         let scopes = scopes.collect();
-        let resource = XdsResource::from_body(name, Bytes::from(fields))
+        let resource = XdsResource::from_body(name, Bytes::from(fields.into_boxed_slice()))
             .with_clusters(clusters)
             .with_extensions(original.extensions.iter().cloned());
         Self {

@@ -175,7 +175,8 @@ impl CachedVirtualHost {
         let zone_failover = context.view.upstreams.prefers_local_zone();
         node.common_retry = has_routes
             .then(|| policies::common_retry(&self.policies, zone_failover))
-            .flatten();
+            .flatten()
+            .map(Arc::new);
         self.notes = find_notes(&self.host, host.listener.spec.port, context);
         true
     }

@@ -70,7 +70,7 @@ impl BackendClusters {
         let stale = std::mem::take(&mut self.udp);
         let all = input.gateway.listeners.iter();
         for listener in all.filter(|listener| listeners::is_udp(listener)) {
-            let name: Arc<str> = listeners::port_name(input, listener).into();
+            let name: Arc<str> = listeners::port_name(input.gateway, listener).into();
             let mut report = Diagnostics::default();
             let endpoints = service::udp_endpoints(input, &name, listener, &mut report);
             if let Some(reason) = endpoints

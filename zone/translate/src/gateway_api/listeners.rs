@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_gateway_api::{ListenerProtocol, ResolvedListener};
+use torii_gateway_api::{ListenerProtocol, ResolvedGateway, ResolvedListener};
 use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, Diagnostic, Diagnostics, DownstreamTls, SecretName, Traffic};
 use torii_resource::hostname::specificity;
@@ -53,9 +53,9 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
 
 /// Returns the name of the Envoy listener. It does not include the protocol above TCP, so that Envoy
 /// keeps the socket when that changes.
-pub(super) fn port_name(input: ApiInput<'_>, listener: &ResolvedListener) -> String {
+pub(super) fn port_name(gateway: &ResolvedGateway, listener: &ResolvedListener) -> String {
     let transport = if is_udp(listener) { "UDP" } else { "TCP" };
-    let gateway = input.gateway.meta.name.resource_name();
+    let gateway = gateway.meta.name.resource_name();
     format!("{gateway}:{transport}:{}", listener.port)
 }
 
@@ -97,7 +97,7 @@ impl TranslatedPorts {
         report: &mut Diagnostics,
     ) -> Option<ir::Listener> {
         let (_, first) = listeners.first()?;
-        let name = port_name(input, first);
+        let name = port_name(input.gateway, first);
         let mut chains = match first.protocol {
             ListenerProtocol::Http => {
                 let indexes = listeners.iter().map(|(index, _)| *index).collect();

@@ -94,6 +94,7 @@ pub(super) fn endpoints(
 
 fn sorted(mut endpoints: Vec<ir::Endpoint>, reason: &'static str) -> ir::Endpoints {
     endpoints.sort_unstable();
+    endpoints.shrink_to_fit();
     ir::Endpoints {
         no_endpoints: endpoints.is_empty().then_some(NoEndpointsReason { reason }),
         endpoints,

@@ -46,7 +46,7 @@ pub(super) fn udp(
     Traffic::Udp(ir::Backend {
         edits: None,
         source: udp_source(listener),
-        target: Target::External(listeners::port_name(input, listener).into()),
+        target: Target::External(listeners::port_name(input.gateway, listener).into()),
         weight: 1,
     })
 }
@@ -110,7 +110,7 @@ fn report_shadowed<'a>(
 ) {
     for route in routes.filter(|route| route.resource != winner.resource) {
         let location = DiagnosticLocation {
-            xds_name: &listeners::port_name(input, listener),
+            xds_name: &listeners::port_name(input.gateway, listener),
             resource: &route.resource.key(),
         };
         let reason = format!(

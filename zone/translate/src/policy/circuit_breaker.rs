@@ -32,10 +32,12 @@ pub(crate) const MAX_PERCENT: u32 = 100;
 /// detectors come from the first policy that has any. If none does, endpoints are ejected on
 /// connection failures.
 pub fn translate(policies: &[&Policy<CircuitBreaker>]) -> ir::CircuitBreaker {
-    let (confs, sources): (Vec<&Conf>, _) = policies
+    let (confs, mut sources): (Vec<&Conf>, Vec<_>) = policies
         .iter()
         .filter_map(|policy| Some((policy.spec.conf.as_ref()?, source(policy, "conf"))))
         .unzip();
+    // Every cluster has a copy.
+    sources.shrink_to_fit();
     let limit = |field: fn(Thresholds) -> Option<u32>| {
         let layers = confs.iter().filter_map(|conf| conf.thresholds);
         let mut layers = layers.chain([defaults::DEFAULT_THRESHOLDS]);

@@ -134,7 +134,8 @@ pub(crate) fn with_policies(
         timeouts: timeouts.upstream,
         circuit_breaker: circuit_breaker::translate(&breakers.unwrap_or_default()),
         health_check: health_check
-            .and_then(|policy| health_check::translate(policy, hostname.as_deref())),
+            .and_then(|policy| health_check::translate(policy, hostname.as_deref()))
+            .map(Box::new),
         balancer: legacy.and_then(|source| source.balancer().cloned()),
         weighs_localities: false,
         balancer_sources: Vec::new(),

@@ -52,7 +52,7 @@ fn service_reports_every_address_and_tcp_port() {
 #[test]
 fn service_that_mesh_cannot_route_is_not_reported() {
     let changes: [fn(&mut SlimService); 4] = [
-        |service| service.spec.selector.clear(),
+        |service| service.spec.selector = torii_resource::CompactMap::default(),
         |service| "None".clone_into(&mut service.spec.cluster_ip),
         |service| "ExternalName".clone_into(&mut service.spec.r#type),
         |service| *service.annotations_mut() = [("kuma.io/ignore".into(), "true".into())].into(),

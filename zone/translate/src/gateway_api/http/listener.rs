@@ -13,8 +13,14 @@ use torii_resource::hostname::specificity;
 use super::TableContext;
 use super::rule::{self, ListenerAddress};
 
-/// The matches of each route resource that serves a hostname.
-pub(super) type HostnameRoutes = BTreeMap<ResourceRef, Vec<Arc<ir::Route>>>;
+/// The matches of each route resource that serves a hostname, sorted by resource. Most hostnames
+/// have one.
+pub(super) type HostnameRoutes = Vec<(ResourceRef, Vec<Arc<ir::Route>>)>;
+
+/// Returns the index of a resource, or the index at which it belongs.
+pub(super) fn position(routes: &HostnameRoutes, resource: &ResourceRef) -> Result<usize, usize> {
+    routes.binary_search_by_key(&resource, |(other, _)| other)
+}
 
 /// The routes of one HTTP or HTTPS listener.
 #[derive(Debug)]
@@ -77,8 +83,10 @@ impl CachedListener {
     fn detach(&mut self, route: &ResolvedRoute, listener: &Arc<str>) {
         self.diagnostics.remove(&route.resource);
         for (hostname, _) in route.hostnames_on(listener) {
-            if let Some(routes) = self.by_hostname.get_mut(hostname) {
-                routes.remove(&route.resource);
+            if let Some(routes) = self.by_hostname.get_mut(hostname)
+                && let Ok(index) = position(routes, &route.resource)
+            {
+                routes.remove(index);
                 if routes.is_empty() {
                     self.by_hostname.remove(hostname);
                 }
@@ -101,9 +109,11 @@ impl CachedListener {
         let mut hostnames: Vec<_> = route.hostnames_on(listener).collect();
         hostnames.sort_by_key(|(_, own)| specificity(own));
         for (hostname, own) in hostnames {
-            let routes = self.by_hostname.entry(hostname.clone()).or_default();
-            let entry = routes.entry(route.resource.clone());
-            entry.or_insert_with(|| matches(route, &rules, own));
+            let routes = self.by_hostname.entry(hostname.clone());
+            let routes = routes.or_insert_with(|| Vec::with_capacity(1));
+            if let Err(index) = position(routes, &route.resource) {
+                routes.insert(index, (route.resource.clone(), matches(route, &rules, own)));
+            }
         }
     }
 

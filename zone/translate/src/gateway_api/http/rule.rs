@@ -141,8 +141,10 @@ fn followed_by(first: &HeaderEdits, second: &HeaderEdits) -> HeaderEdits {
         let mut replaced = replaced.clone();
         !replaced.any(|name| name.eq_ignore_ascii_case(edit.name()))
     });
+    let mut values: Vec<_> = kept.chain(&second.values).cloned().collect();
+    values.shrink_to_fit();
     HeaderEdits {
-        values: kept.chain(&second.values).cloned().collect(),
+        values,
         remove: [&first.remove[..], &second.remove].concat(),
     }
 }

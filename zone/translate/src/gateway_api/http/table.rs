@@ -12,7 +12,7 @@ use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, Diagnostic, DiagnosticLocation, Diagnostics, Fallback, Source};
 use torii_resource::hostname::covers;
 
-use super::listener::CachedListener;
+use super::listener::{CachedListener, position};
 use super::{TableContext, traffic};
 use crate::kuma::redirect;
 use crate::security::fault;
@@ -28,6 +28,8 @@ pub(super) struct HostTable {
     wildcards: ir::ExactHosts,
     /// The warnings of the hosts that have any.
     notes: BTreeMap<Arc<str>, Vec<Diagnostic>>,
+    /// Shared by all hosts that have routes.
+    common_retry: Option<Arc<ir::Retry>>,
     /// `None` if a host has changed since it was built.
     table: Option<Arc<ir::RouteTable>>,
 }
@@ -57,6 +59,10 @@ impl HostTable {
         let differing = both.filter(|host| self.misdirected.get(*host) != misdirected.get(*host));
         changed.extend(differing.cloned());
         self.misdirected = misdirected;
+        let retry = traffic::common_retry(context);
+        if self.common_retry.as_deref() != retry.as_ref() {
+            self.common_retry = retry.map(Arc::new);
+        }
         for domain in self.with_covered(changed) {
             self.rebuild(domain, context);
         }
@@ -138,7 +144,7 @@ impl HostTable {
         let host = ir::VirtualHost {
             require_tls: listener.address.secure,
             faults: faults.unwrap_or_default(),
-            common_retry: traffic::common_retry(context).filter(|_| !routes.is_empty()),
+            common_retry: self.common_retry.clone().filter(|_| !routes.is_empty()),
             routes,
             ..host(&listener.source)
         };
@@ -208,7 +214,7 @@ fn find_notes(host: &ir::VirtualHost, listener: &CachedListener, table: &str) ->
     });
     let mut report = Diagnostics::default();
     for (route, reason) in shadowed.into_iter().chain(loops) {
-        if own.contains_key(&route.id.resource) {
+        if position(own, &route.id.resource).is_ok() {
             let location = DiagnosticLocation {
                 xds_name: table,
                 resource: &route.source.resource.key(),

@@ -1,0 +1,40 @@
+//! A map with several values per key.
+
+use std::collections::BTreeSet;
+
+/// A sorted set of pairs. Most keys have one value, for which a nested `BTreeSet` would allocate
+/// room for eleven.
+#[derive(Debug)]
+pub(crate) struct MultiMap<K, V>(
+    /// No stored value is `None`, which only serves as the start of a range.
+    BTreeSet<(K, Option<V>)>,
+);
+
+impl<K, V> Default for MultiMap<K, V> {
+    fn default() -> Self {
+        Self(BTreeSet::new())
+    }
+}
+
+impl<K: Ord + Clone, V: Ord> MultiMap<K, V> {
+    pub(crate) fn insert(&mut self, key: K, value: V) {
+        self.0.insert((key, Some(value)));
+    }
+
+    pub(crate) fn remove(&mut self, key: K, value: V) {
+        self.0.remove(&(key, Some(value)));
+    }
+
+    /// Returns the values of a key, in order.
+    pub(crate) fn get<'a>(&'a self, key: &K) -> impl Iterator<Item = &'a V> + use<'a, K, V> {
+        let key = key.clone();
+        let entries = self.iter_from(key.clone());
+        entries.map_while(move |(found, value)| (*found == key).then_some(value))
+    }
+
+    /// Returns the pairs whose key is at least `start`, in order.
+    pub(crate) fn iter_from(&self, start: K) -> impl Iterator<Item = (&K, &V)> {
+        let entries = self.0.range((start, None)..);
+        entries.filter_map(|(key, value)| Some((key, value.as_ref()?)))
+    }
+}

@@ -1,0 +1,21 @@
+//! Finds the listeners and routes of a Gateway that use an xDS resource, by the resource's name.
+
+use torii_gateway_api::{ResolvedGateway, ResolvedListener, ResolvedRoute};
+
+use super::{backends, listeners};
+
+/// Returns whether `name` is the Envoy listener of this listener's port, one of that port's route
+/// configurations, or the cluster of a UDP port.
+pub fn listener_uses(gateway: &ResolvedGateway, listener: &ResolvedListener, name: &str) -> bool {
+    let rest = name.strip_prefix(&listeners::port_name(gateway, listener));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+}
+
+/// Returns whether `name` is the cluster of one of the route's backends or mirrors.
+pub fn route_uses(route: &ResolvedRoute, name: &str) -> bool {
+    let mut targets = route.rules.iter().flat_map(|rule| {
+        let mirrors = rule.mirrors.iter().map(|mirror| &mirror.target);
+        mirrors.chain(rule.backends.iter().map(|backend| &backend.target))
+    });
+    targets.any(|target| backends::cluster_name(target).is_some_and(|cluster| *cluster == *name))
+}
