@@ -222,11 +222,15 @@ impl GatewayApiStatus {
             }
             let desired = self.snapshots.desired(id);
             match self.status_table.get(id) {
-                Some(status) if status.connected => {
+                Some(mut status) if status.connected => {
                     let published = desired.map(|desired| desired.local_revision);
-                    let has_latest = published.is_some() && status.applied >= published;
-                    let applied = status.applied.max(has_latest.then_some(revision));
-                    proxies.add_connected(id, applied, status.rejections.first());
+                    let answered = status.answered.as_mut().map(|it| &mut it.local_revision);
+                    for own in status.applied.iter_mut().chain(answered) {
+                        if published.is_some_and(|published| *own >= published) {
+                            *own = revision.max(*own);
+                        }
+                    }
+                    proxies.add_connected(id, status);
                 }
                 None if Instant::now() < self.reconnect_deadline => proxies.add_reconnecting(),
                 _ => {}

@@ -226,3 +226,53 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
     assert_eq!(get(&playground, "east", "/shop").await, "east");
     playground.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
+    let options = with_envoy().nodes(1).zones(&ZONES[..1]).without_gateways();
+    let playground = Playground::start(options).await.unwrap();
+    let global = playground.client().unwrap();
+    let _taken = std::net::TcpListener::bind((address(&playground, "east"), 8082)).unwrap();
+    let _proxy = start_proxy(&playground, "east").await;
+    let listeners = "HTTP}, {name: taken, port: 8082, protocol: HTTP}";
+    let documents = [
+        gateway("east").replace("HTTP}", listeners),
+        route("blocked", "{name: edge, sectionName: taken}", "demo-app"),
+        route(
+            "both",
+            "{name: edge, sectionName: http}, {name: edge, sectionName: taken}",
+            "demo-app",
+        ),
+    ];
+    let apply = async |yaml: &str| playground.torii(&["apply", "-f", "-"], yaml).await.unwrap();
+    apply(&documents.join("---\n")).await;
+    wait_for_status(&global, "the listener is rejected", |it| {
+        it.name == "blocked" && verdict(it) == "False Invalid"
+    })
+    .await;
+
+    apply(&route(
+        "shop",
+        "{name: edge, sectionName: http}",
+        "demo-app",
+    ))
+    .await;
+    wait_for_status(&global, "the other route is served", |it| {
+        it.name == "shop" && verdict(it) == "True Served"
+    })
+    .await;
+    assert_ne!(get(&playground, "east", "/shop").await, "404");
+    wait_for_status(&global, "each parent has its own condition", |it| {
+        let parents = it.status.iter().flat_map(|status| &status.parents);
+        let served = parents.filter_map(|own| find(&own.conditions, SERVED));
+        served.map(|it| it.holds()).eq([true, false])
+    })
+    .await;
+    wait_for_status(&global, "only one listener is programmed", |it| {
+        let listeners = it.status.iter().flat_map(|status| &status.listeners);
+        let programmed = listeners.filter_map(|own| find(&own.conditions, PROGRAMMED));
+        programmed.map(|it| it.holds()).eq([true, false])
+    })
+    .await;
+}

@@ -59,8 +59,8 @@ mod stream;
 pub use access_log_pipe::access_log_path;
 pub use lrs_extension::{ExtraEndpointStats, encode_extra_stats};
 pub use message::{
-    Acknowledgement, DesiredConfig, ProxyEvent, ProxyProgress, Rejection, SessionAction,
-    SessionEvent, SessionRequest, SessionResponse, Timer,
+    Acknowledgement, AnsweredConfig, DesiredConfig, ProxyEvent, ProxyProgress, Rejection,
+    SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,
 };
 pub use server::{Admission, AdsServer, FirstRequest, ProxyStream};
 pub use service::AdsService;

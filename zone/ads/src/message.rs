@@ -171,6 +171,15 @@ pub struct ProxyProgress {
     pub unresponsive: bool,
 }
 
+/// A configuration to each of whose resources Envoy has responded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AnsweredConfig {
+    /// Its [`DesiredConfig::local_revision`].
+    pub local_revision: Revision,
+    /// The type and name of each resource that Envoy NACKed.
+    pub rejected: Vec<(TypeUrl, String)>,
+}
+
 /// A resource that Envoy NACKed. Envoy keeps the last accepted version, and other resources
 /// continue to be updated.
 #[derive(Clone, Debug, PartialEq, Eq)]

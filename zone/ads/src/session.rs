@@ -30,7 +30,8 @@ use std::time::Duration;
 use torii_render::{TypeUrl, XdsSnapshot};
 
 use crate::message::{
-    DesiredConfig, ProxyProgress, SessionAction, SessionEvent, SessionRequest, Timer,
+    AnsweredConfig, DesiredConfig, ProxyProgress, SessionAction, SessionEvent, SessionRequest,
+    Timer,
 };
 
 use new_listeners::DnsTableBarrier;
@@ -124,12 +125,15 @@ impl Session {
         &self.progress
     }
 
-    /// Returns the [`DesiredConfig::local_revision`] of the desired configuration if Envoy has
-    /// ACKed all of it.
-    pub(crate) fn applied(&self) -> Option<torii_resource::Revision> {
-        let is_in_sync = !self.progress.pending && self.progress.rejections.is_empty();
-        let desired = self.desired.as_ref().filter(|_| is_in_sync)?;
-        Some(desired.local_revision)
+    /// Returns the desired configuration's revision and rejections if Envoy has ACKed or NACKed each
+    /// of its resources.
+    pub(crate) fn answered(&self) -> Option<AnsweredConfig> {
+        let desired = self.desired.as_ref().filter(|_| !self.progress.pending)?;
+        let rejections = self.progress.rejections.iter();
+        Some(AnsweredConfig {
+            local_revision: desired.local_revision,
+            rejected: (rejections.map(|it| (it.type_url, it.resource.clone()))).collect(),
+        })
     }
 
     /// Returns whether the proxy subscribed to more names than a real Envoy would. The caller must

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use torii_mesh::ProxyId;
 use torii_resource::Revision;
 
-use crate::message::{ProxyEvent, ProxyProgress, Rejection};
+use crate::message::{AnsweredConfig, ProxyEvent, ProxyProgress, Rejection};
 
 /// Connection state and sync progress of a proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +25,8 @@ pub struct ProxyStatus {
     pub acknowledged: Revision,
     /// Local revision of the newest configuration with which Envoy was in sync on this stream.
     pub applied: Option<Revision>,
+    /// The newest configuration to which Envoy has responded completely on this stream.
+    pub answered: Option<AnsweredConfig>,
     /// Whether any resource is still unsent or unacknowledged.
     pub pending: bool,
     /// Resources of the current configuration that Envoy NACKed, with its error details.
@@ -290,9 +292,14 @@ impl ProxyReporter {
         self.modify(|status| status.agent_version = version);
     }
 
-    /// Records that Envoy is in sync with the configuration of a local revision.
-    pub(crate) fn set_applied(&self, local_revision: Revision) {
-        self.modify(|status| status.applied = Some(local_revision));
+    /// Records that Envoy has responded to a whole configuration.
+    pub(crate) fn set_answered(&self, config: AnsweredConfig) {
+        self.modify(|status| {
+            if config.rejected.is_empty() {
+                status.applied = Some(config.local_revision);
+            }
+            status.answered = Some(config);
+        });
     }
 
     fn set_progress(&self, progress: ProxyProgress) {

@@ -21,7 +21,8 @@ use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
 use crate::frames::FramedMessage;
 use crate::message::{
-    DesiredConfig, ProxyEvent, SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,
+    AnsweredConfig, DesiredConfig, ProxyEvent, SessionAction, SessionEvent, SessionRequest,
+    SessionResponse, Timer,
 };
 use crate::metrics::StageTimes;
 use crate::session::{Session, XdsVariant};
@@ -70,8 +71,8 @@ struct StreamState<W: XdsProtocol> {
     session: Session,
     timers: BTreeSet<(Instant, Timer)>,
     times: StageTimes,
-    /// The last reported `ProxyStatus::applied`.
-    applied: Option<torii_resource::Revision>,
+    /// The last reported result of `Session::answered`.
+    answered: Option<AnsweredConfig>,
 }
 
 /// Why a stream ended.
@@ -138,7 +139,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
             session: Session::new(W::VARIANT),
             timers: BTreeSet::new(),
             times: StageTimes::default(),
-            applied: None,
+            answered: None,
         };
         self.desired.mark_changed();
         let message = std::mem::take(&mut *first);
@@ -269,10 +270,11 @@ impl<W: XdsProtocol> StreamDriver<W> {
             }
         }
         state.times.on_progress(state.session.progress());
-        if let Some(applied) = state.session.applied()
-            && state.applied.replace(applied) != Some(applied)
+        if let Some(answered) = state.session.answered()
+            && state.answered.as_ref() != Some(&answered)
         {
-            self.reporter.set_applied(applied);
+            state.answered = Some(answered.clone());
+            self.reporter.set_answered(answered);
         }
         if state.session.exceeds_subscription_limit() {
             return Err(Status::resource_exhausted(

@@ -55,7 +55,11 @@ impl Engine {
         self.resolved_statuses.send_if_modified(|published| {
             let changed = (published.as_ref()).is_none_or(|old| !old.statuses.ptr_eq(&statuses));
             if changed {
-                *published = Some(ResolvedStatuses { statuses, revision });
+                *published = Some(ResolvedStatuses {
+                    statuses,
+                    gateways: self.index.api_gateways().clone(),
+                    revision,
+                });
             }
             changed
         });

@@ -1,11 +1,12 @@
 //! Derives `Programmed` and `torii.io/Served` from the state of a Gateway's proxies. Pure: no I/O,
 //! clock or randomness.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use torii_ads::Rejection;
+use torii_ads::ProxyStatus;
 use torii_api_types::gateway_api::{GatewayDeployment, reason, unknown};
 use torii_mesh::ProxyId;
+use torii_render::TypeUrl;
 use torii_resource::Revision;
 use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED, SERVED};
 use torii_resource::gateway_api::{GATEWAY_TAG, GatewayAddress, NamespacedName};
@@ -20,14 +21,29 @@ pub(super) const MAX_MESSAGE_CHARS: usize = 2_048;
 pub(super) struct GatewayProxies {
     /// Everything but the progress. A change can affect every object of the Gateway.
     pub(super) health: ProxyHealth,
-    /// The local revision that at least one proxy has acknowledged.
-    by_any: Option<Revision>,
-    /// The local revision that every proxy has acknowledged. A proxy that is still starting gets no
-    /// traffic and does not count.
-    by_all: Option<Revision>,
+    /// Counts only configurations that Envoy accepted as a whole.
+    applied: GatewayProgress,
+    /// Also counts those of which Envoy rejected a part.
+    answered: GatewayProgress,
     addresses: BTreeSet<(Option<String>, String)>,
     /// Whether its Kubernetes Service has yet to get an address.
     lacks_address: bool,
+}
+
+/// The local revisions that the proxies of a Gateway have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct GatewayProgress {
+    by_any: Option<Revision>,
+    /// A proxy that is still starting gets no traffic and does not count.
+    by_all: Option<Revision>,
+}
+
+impl GatewayProgress {
+    fn add(&mut self, revision: Option<Revision>, has_responded: bool) {
+        self.by_any = self.by_any.max(revision);
+        let counted = revision.or_else(|| has_responded.then_some(Revision::ZERO));
+        self.by_all = self.by_all.into_iter().chain(counted).min();
+    }
 }
 
 /// Whether the proxies of a Gateway can take changes.
@@ -37,30 +53,43 @@ pub(super) struct ProxyHealth {
     has_proxy: bool,
     /// Whether a connected proxy has acknowledged a configuration.
     has_synced: bool,
-    /// The first rejection by Envoy.
-    rejection: Option<String>,
+    /// The message about each resource that an Envoy rejects.
+    rejections: BTreeMap<(TypeUrl, String), String>,
+    /// The resources that an Envoy rejected in the last configuration that it responded to. One that
+    /// is not in `rejections` has changed since, and has no response yet.
+    missing: BTreeSet<(TypeUrl, String)>,
     /// Why the Kubernetes cluster runs no proxy.
     deployment_problem: String,
 }
 
+/// The proxies of a Gateway, as far as they concern one of its objects.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ObjectDelivery<'a> {
+    proxies: &'a GatewayProxies,
+    progress: GatewayProgress,
+    /// The first rejection of a resource that the object uses.
+    rejection: Option<&'a str>,
+}
+
 impl GatewayProxies {
-    /// Adds a connected proxy, which was last in sync at the local revision `applied`.
-    pub(super) fn add_connected(
-        &mut self,
-        id: &ProxyId,
-        applied: Option<Revision>,
-        rejection: Option<&Rejection>,
-    ) {
+    /// Adds a connected proxy.
+    pub(super) fn add_connected(&mut self, id: &ProxyId, status: ProxyStatus) {
+        let (applied, rejections) = (status.applied, &status.rejections);
+        let answered = status.answered.as_ref().map(|it| it.local_revision);
+        let missing = status.answered.into_iter().flat_map(|it| it.rejected);
+        self.health.missing.extend(missing);
         self.health.has_proxy = true;
-        self.health.has_synced |= applied.is_some();
-        self.by_any = self.by_any.max(applied);
-        let counted = applied.or_else(|| rejection.map(|_| Revision::ZERO));
-        self.by_all = self.by_all.into_iter().chain(counted).min();
-        if let (None, Some(rejection)) = (&self.health.rejection, rejection) {
-            let detail: String = rejection.message.chars().take(MAX_MESSAGE_CHARS).collect();
+        self.health.has_synced |= answered.is_some();
+        self.applied
+            .add(applied, answered.is_some() || !rejections.is_empty());
+        self.answered.add(answered, !rejections.is_empty());
+        for rejection in rejections {
             let resource = &rejection.resource;
-            let message = format!("Envoy of {id} rejected {resource}: {}", detail.trim());
-            self.health.rejection = Some(message);
+            let entry = (self.health.rejections).entry((rejection.type_url, resource.clone()));
+            entry.or_insert_with(|| {
+                let detail: String = rejection.message.chars().take(MAX_MESSAGE_CHARS).collect();
+                format!("Envoy of {id} rejected {resource}: {}", detail.trim())
+            });
         }
     }
 
@@ -94,14 +123,34 @@ impl GatewayProxies {
         addresses.collect()
     }
 
+    /// Returns the state for an object that uses the listeners, route configurations, clusters and
+    /// endpoints whose names `uses` accepts. Every object counts as using resources of other types.
+    pub(super) fn delivery(&self, uses: impl Fn(&str) -> bool) -> ObjectDelivery<'_> {
+        let is_used = |(type_url, name): &(TypeUrl, String)| match type_url {
+            TypeUrl::Listener | TypeUrl::Route | TypeUrl::Cluster | TypeUrl::Endpoint => uses(name),
+            _ => true,
+        };
+        let rejection = (self.health.rejections.iter()).find(|(resource, _)| is_used(resource));
+        ObjectDelivery {
+            proxies: self,
+            progress: match rejection.is_some() || self.health.missing.iter().any(is_used) {
+                true => self.applied,
+                false => self.answered,
+            },
+            rejection: rejection.map(|(_, message)| &**message),
+        }
+    }
+}
+
+impl ObjectDelivery<'_> {
     /// Returns whether every proxy has what changed at the local revision `since`.
     pub(super) fn all_have(&self, since: Revision) -> bool {
-        self.by_all >= Some(since)
+        self.progress.by_all >= Some(since)
     }
 
     /// Returns `Programmed` for a listener or ListenerSet that changed at `since`.
     pub(super) fn programmed(&self, gateway: &NamespacedName, since: Revision) -> ApiCondition {
-        match self.by_any >= Some(since) {
+        match self.progress.by_any >= Some(since) {
             true => ApiCondition::ok(PROGRAMMED),
             false => self.unconfirmed(PROGRAMMED, reason::PENDING, gateway),
         }
@@ -113,10 +162,10 @@ impl GatewayProxies {
         name: &NamespacedName,
         since: Revision,
     ) -> ApiCondition {
-        if !self.lacks_address || !self.health.has_proxy {
+        if !self.proxies.lacks_address || !self.proxies.health.has_proxy {
             return self.programmed(name, since);
         }
-        let message = match self.health.deployment_problem.as_str() {
+        let message = match self.proxies.health.deployment_problem.as_str() {
             "" => "the Gateway's Service has no address yet",
             problem => problem,
         };
@@ -132,8 +181,8 @@ impl GatewayProxies {
     }
 
     fn unconfirmed(&self, r#type: &str, no_proxy: &str, gateway: &NamespacedName) -> ApiCondition {
-        let health = &self.health;
-        if let Some(rejection) = &health.rejection {
+        let health = &self.proxies.health;
+        if let Some(rejection) = self.rejection {
             return ApiCondition::new(r#type, false, reason::INVALID, rejection);
         }
         if health.has_proxy {

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use torii_api_types::gateway_api::{ApiObjectId, StatusMap, changed_entries, reason};
+use torii_gateway_api::{ResolvedGateway, RouteKind};
+use torii_ir::ResourceRef;
 use torii_proto::torii::status::v1::{Category, Problem};
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, SERVED, find,
@@ -14,15 +16,20 @@ use torii_resource::gateway_api::status::{
 use torii_resource::gateway_api::{self, ListenerSet, NamespacedName, SourceMeta};
 use torii_resource::{Resource, ResourceKey, Revision};
 
+use torii_translate::{listener_uses, route_uses};
+
 use super::conditions::{GatewayProxies, MAX_MESSAGE_CHARS};
 
 const GATEWAY: &str = "Gateway";
 const LISTENER_SET: &str = "ListenerSet";
 
+type ResolvedGateways = OrdMap<NamespacedName, Arc<ResolvedGateway>>;
+
 /// The resolver's statuses, whose effects are in all published snapshots.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ResolvedStatuses {
     pub(crate) statuses: OrdMap<ResourceKey, Arc<ObjectStatus>>,
+    pub(crate) gateways: ResolvedGateways,
     /// The local revision at which they last changed.
     pub(crate) revision: Revision,
 }
@@ -113,7 +120,7 @@ impl StatusTracker {
         }
         self.set_proxies(proxies);
         for key in std::mem::take(&mut self.dirty) {
-            self.recompute(&key);
+            self.recompute(&key, &resolved.gateways);
         }
         self.statuses.clone()
     }
@@ -190,13 +197,19 @@ impl StatusTracker {
         self.proxies = proxies;
     }
 
-    fn recompute(&mut self, key: &Arc<ResourceKey>) {
+    fn recompute(&mut self, key: &Arc<ResourceKey>, gateways: &ResolvedGateways) {
         let (Some(object), Some(resolved)) = (self.objects.get(key), self.resolved.get(&**key))
         else {
             return;
         };
         let none = GatewayProxies::default();
         let proxies_of = |gateway: &NamespacedName| self.proxies.get(gateway).unwrap_or(&none);
+        let delivery = |name: &NamespacedName, listener: Option<&str>| {
+            proxies_of(name).delivery(|resource| {
+                let gateway = gateways.get(name);
+                gateway.is_none_or(|gateway| uses(gateway, (key, listener), resource))
+            })
+        };
         let (id, since) = (&object.id, object.since);
         let mut status = ObjectStatus::clone(resolved);
         if id.is_route() {
@@ -204,21 +217,24 @@ impl StatusTracker {
                 let Some(gateway) = accepting_gateway(parent) else {
                     continue;
                 };
+                let section = parent.parent_ref.section_name.as_deref();
                 let mut served = (self.invalid_parent(id, parent))
-                    .unwrap_or_else(|| proxies_of(&gateway).served(&gateway, since));
+                    .unwrap_or_else(|| delivery(&gateway, section).served(&gateway, since));
                 if let Some(note) = self.notes.get(&**key).filter(|_| served.holds()) {
                     served.message.clone_from(note);
                 }
+                parent.conditions.reserve_exact(1);
                 parent.conditions.push(served);
             }
         } else if let Some((_, gateway)) = object.parents.first() {
-            let proxies = proxies_of(gateway);
-            let programmed = proxies.programmed(gateway, since);
             for listener in &mut status.listeners {
-                add_if_missing(&mut listener.conditions, programmed.clone());
+                let programmed = delivery(gateway, Some(&listener.name)).programmed(gateway, since);
+                add_if_missing(&mut listener.conditions, programmed);
             }
+            let proxies = delivery(gateway, None);
+            let programmed = proxies.programmed(gateway, since);
             if &*id.kind == GATEWAY {
-                status.addresses = proxies.addresses();
+                status.addresses = proxies_of(gateway).addresses();
                 // Deployments are reported only for global Gateways, which a local one can hide.
                 let programmed = match id.global {
                     true => proxies.gateway_programmed(gateway, since),
@@ -230,7 +246,7 @@ impl StatusTracker {
             }
         }
         for parent in object.parents.iter().filter(|(kind, _)| *kind == GATEWAY) {
-            if &*id.kind != GATEWAY && proxies_of(&parent.1).all_have(since) {
+            if &*id.kind != GATEWAY && delivery(&parent.1, None).all_have(since) {
                 remove_key(&mut self.waiting, parent, key);
             } else {
                 let waiting = self.waiting.entry(parent.clone()).or_default();
@@ -257,6 +273,28 @@ impl StatusTracker {
         let message = format!("its listener is invalid; see the status of {kind} {name}");
         Some(ApiCondition::new(SERVED, false, reason::INVALID, message))
     }
+}
+
+/// Returns whether an object uses an xDS resource of `gateway`. If `name` is set, only the listeners
+/// with that name count.
+fn uses(gateway: &ResolvedGateway, (key, name): (&ResourceKey, Option<&str>), xds: &str) -> bool {
+    let listeners = gateway.listeners.iter();
+    let mut listeners = listeners.filter(|it| name.is_none_or(|name| *name == *it.name));
+    let Some(kind) = RouteKind::of(key) else {
+        return listeners.any(|listener| {
+            listener.source.resource.key() == *key && listener_uses(gateway, listener, xds)
+        });
+    };
+    let route = ResourceRef {
+        kind: kind.name(),
+        mesh: key.mesh.as_str().into(),
+        name: key.name.as_str().into(),
+    };
+    listeners.any(|listener| {
+        let attached = listener.routes.get(&route);
+        attached
+            .is_some_and(|route| listener_uses(gateway, listener, xds) || route_uses(route, xds))
+    })
 }
 
 fn to_parent(kind: &str, name: NamespacedName) -> Option<Parent> {

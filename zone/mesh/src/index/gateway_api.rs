@@ -27,6 +27,11 @@ impl Index {
         self.gateway_api.gateway(name)
     }
 
+    /// Returns all Gateways that proxies may serve.
+    pub fn api_gateways(&self) -> &imbl::OrdMap<NamespacedName, Arc<ResolvedGateway>> {
+        self.gateway_api.gateways()
+    }
+
     /// Returns the Gateway that a builtin gateway serves, without building its view.
     pub fn api_gateway_of(&self, id: &ProxyId) -> Option<&Arc<ResolvedGateway>> {
         self.meshes.get(&id.mesh)?.group_of(&id.name)?.api_gateway()

@@ -1,4 +1,4 @@
-use torii_ads::Rejection;
+use torii_ads::{AnsweredConfig, ProxyStatus, Rejection};
 use torii_api_types::gateway_api::GatewayDeployment;
 use torii_render::TypeUrl;
 use torii_resource::Stamp;
@@ -53,9 +53,24 @@ fn route() -> ObjectStatus {
 fn connected(applied: &[Option<u64>]) -> GatewayProxies {
     let mut proxies = GatewayProxies::default();
     for applied in applied {
-        proxies.add_connected(&id("gw"), applied.map(Revision), None);
+        proxies.add_connected(&id("gw"), proxy_status(*applied, *applied, &[]));
     }
     proxies
+}
+
+/// Returns a status in which Envoy NACKed these route configurations at the revision `answered`.
+fn proxy_status(applied: Option<u64>, answered: Option<u64>, rejected: &[&str]) -> ProxyStatus {
+    let rejected = rejected
+        .iter()
+        .map(|name| (TypeUrl::Route, (*name).to_owned()));
+    ProxyStatus {
+        applied: applied.map(Revision),
+        answered: answered.map(|revision| AnsweredConfig {
+            local_revision: Revision(revision),
+            rejected: rejected.collect(),
+        }),
+        ..ProxyStatus::default()
+    }
 }
 
 impl Fixture {
@@ -182,12 +197,21 @@ fn rejection_affects_only_what_envoy_does_not_have() {
         revision: Revision::ZERO,
     };
     let mut proxies = GatewayProxies::default();
-    proxies.add_connected(&id("gw"), Some(Revision(2)), Some(&rejection));
+    let status = ProxyStatus {
+        rejections: vec![rejection],
+        ..proxy_status(Some(2), Some(3), &["table"])
+    };
+    proxies.add_connected(&id("gw"), status);
     assert_eq!(fixture.update(proxies), ["b False"]);
     assert_eq!(
         fixture.last("b").message,
         "Envoy of default/gw rejected table: bad"
     );
+
+    // A new version of the resource ends the rejection before Envoy has responded to it.
+    let mut proxies = GatewayProxies::default();
+    proxies.add_connected(&id("gw"), proxy_status(Some(2), Some(3), &["table"]));
+    assert_eq!(fixture.update(proxies), ["b Unknown"]);
 }
 
 #[test]
