@@ -18,6 +18,7 @@ use super::backend_service::{SliceEndpoints, service_ports};
 use super::key::WatchedKind;
 use super::references::{self, items};
 use super::selection::ObjectLinks;
+use crate::cluster::FIELD_MANAGER;
 use crate::proxy::READINESS_PORT;
 
 /// The control plane that a controller writes to.
@@ -61,6 +62,8 @@ pub(super) struct ApiObject {
     pub(super) created: i64,
     spec: Box<str>,
     status: Box<str>,
+    /// Whether `managedFields` shows that Torii has written to the status.
+    pub(super) has_own_status: bool,
     /// Set for a Gateway, without the fields that change with its status.
     pub(super) metadata: Option<Box<ObjectMeta>>,
     /// The ports of a Gateway's listeners, or of a ListenerSet's accepted listeners.
@@ -88,6 +91,10 @@ impl ApiObject {
             created: (meta.creation_timestamp.as_ref()).map_or(0, |time| time.0.as_second()),
             spec: spec.to_string().into(),
             status: status.to_string().into(),
+            has_own_status: meta.managed_fields.iter().flatten().any(|entry| {
+                entry.manager.as_deref() == Some(FIELD_MANAGER)
+                    && entry.subresource.as_deref() == Some("status")
+            }),
             metadata: (kind == WatchedKind::Gateway).then(|| Box::new(trim(meta))),
             ports: listener_ports(kind, spec, status),
         };

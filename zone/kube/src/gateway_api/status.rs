@@ -22,13 +22,30 @@ use super::references::{items, parent_key};
 use super::status_patch::{EntryOwner, StatusPatch};
 use super::{GatewayInfrastructure, GatewayInfrastructures};
 
+/// Statuses as JSON text, which is a fraction of their decoded size.
+#[derive(Default)]
+struct EncodedStatuses(BTreeMap<WatchedKey, Box<str>>);
+
+impl EncodedStatuses {
+    fn get(&self, key: &WatchedKey) -> Option<ObjectStatus> {
+        serde_json::from_str(self.0.get(key)?).ok()
+    }
+
+    fn set(&mut self, key: &WatchedKey, status: Option<&ObjectStatus>) {
+        match status.and_then(|status| serde_json::to_string(status).ok()) {
+            Some(text) => self.0.insert(key.clone(), text.as_str().into()),
+            None => self.0.remove(key),
+        };
+    }
+}
+
 /// What is known about statuses besides the objects themselves.
 #[derive(Default)]
 pub(super) struct StatusReports {
     /// The statuses of this cluster's objects.
-    own: BTreeMap<WatchedKey, ObjectStatus>,
+    own: EncodedStatuses,
     /// In a zone, the statuses of the global Gateways, which their copies show.
-    global: BTreeMap<WatchedKey, ObjectStatus>,
+    global: EncodedStatuses,
     infrastructures: GatewayInfrastructures,
 }
 
@@ -36,8 +53,8 @@ impl StatusReports {
     /// Applies an event of the control plane, and returns the objects that it affects.
     pub(super) fn on_event(&mut self, event: StatusEvent, target: SyncTarget) -> Vec<WatchedKey> {
         if event.full {
-            self.own.clear();
-            self.global.clear();
+            self.own.0.clear();
+            self.global.0.clear();
         }
         let changes = event.changes.into_iter().filter_map(|change| {
             let kind = WatchedKind::from_resource_type(&change.kind)?;
@@ -47,10 +64,7 @@ impl StatusReports {
                 _ => return None,
             };
             let key = kind.key(&change.namespace, &change.name);
-            match change.status {
-                Some(status) => statuses.insert(key.clone(), status),
-                None => statuses.remove(&key),
-            };
+            statuses.set(&key, change.status.as_ref());
             Some(key)
         });
         changes.collect()
@@ -80,10 +94,10 @@ impl StatusReports {
         let status = match rejection {
             _ if !cache.selection().contains(key) => None,
             Some(rejection) => Some(self.rejected(key, object, cache, &rejection.message)),
-            None if object.is_copy() => self.global.get(key).cloned(),
-            None => (self.own.get(key))
-                .filter(|status| status.observed_generation == object.generation)
-                .cloned(),
+            None if object.is_copy() => self.global.get(key),
+            None => {
+                (self.own.get(key)).filter(|status| status.observed_generation == object.generation)
+            }
         };
         match key.kind {
             WatchedKind::GatewayClass if cache.selection().contains(key) => {
@@ -93,6 +107,9 @@ impl StatusReports {
                 patch.set("supportedFeatures", features.collect());
             }
             WatchedKind::GatewayClass => {}
+            WatchedKind::Gateway if !cache.selection().contains(key) => {
+                patch.set_listeners(&without_class(key, object, cache)?);
+            }
             WatchedKind::Gateway => {
                 let mut status = status?;
                 if cache.target == SyncTarget::Zone {
@@ -144,7 +161,7 @@ impl StatusReports {
             "The control plane rejected this generation, and keeps serving the previous one if there is one: {cause}"
         );
         let refusal = |r#type, reason| ApiCondition::new(r#type, false, reason, &*message);
-        let mut status = self.own.get(key).cloned().unwrap_or_default();
+        let mut status = self.own.get(key).unwrap_or_default();
         status.listeners.clear();
         status.conditions = vec![refusal(ACCEPTED, "Invalid"), refusal(PROGRAMMED, "Invalid")];
         if key.kind.is_route() {
@@ -180,6 +197,22 @@ fn without_gateway(
     let message = format!("{gateway} does not exist. Create it, or change spec.parentRef");
     let refusal = |r#type| ApiCondition::new(r#type, false, "ParentNotAccepted", &*message);
     (is_accepted && cache.api_object(gateway).is_none()).then(|| ObjectStatus {
+        conditions: vec![refusal(ACCEPTED), refusal(PROGRAMMED)],
+        ..ObjectStatus::default()
+    })
+}
+
+/// Returns the status of a Gateway that Torii served until its GatewayClass was deleted. Its
+/// addresses stay, because its Service does.
+fn without_class(
+    key: &WatchedKey,
+    gateway: &ApiObject,
+    cache: &ClusterCache,
+) -> Option<ObjectStatus> {
+    let class = cache.selection().parents(key).first()?;
+    let message = format!("{class} does not exist. Create it, or change spec.gatewayClassName");
+    let refusal = |r#type| ApiCondition::new(r#type, false, "Invalid", &*message);
+    (gateway.has_own_status && cache.api_object(class).is_none()).then(|| ObjectStatus {
         conditions: vec![refusal(ACCEPTED), refusal(PROGRAMMED)],
         ..ObjectStatus::default()
     })

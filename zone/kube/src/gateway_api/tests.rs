@@ -266,6 +266,37 @@ fn listener_set_is_not_accepted_after_its_gateway_is_deleted() {
 }
 
 #[test]
+fn gateway_is_not_programmed_after_its_class_is_deleted() {
+    for (manager, expected) in [
+        ("torii-kube", Some(json!(["False", "False"]))),
+        ("other", None),
+    ] {
+        let (mut cache, reports) = (cluster(SyncTarget::Zone), StatusReports::default());
+        let entry = json!({ "manager": manager, "subresource": "status" });
+        let conditions = ["Accepted", "Programmed"]
+            .map(|kind| json!({ "type": kind, "status": "True", "observedGeneration": 2 }));
+        let written = json!({ "metadata": { "managedFields": [entry] }, "status": { "conditions": conditions } });
+        put_with(
+            &mut cache,
+            Kind::Gateway,
+            "a/edge",
+            "gatewayClassName: torii",
+            written,
+        );
+        cache.take_changes();
+        cache.apply(ClusterEvent::Deleted(key(Kind::GatewayClass, "torii")));
+        cache.select();
+        let gateway = key(Kind::Gateway, "a/edge");
+        assert!(cache.take_changes().statuses.contains(&gateway));
+        let status = patch(&reports, &cache, &gateway);
+        assert_eq!(
+            status.map(|it| json!([0, 1].map(|index| &it["conditions"][index]["status"]))),
+            expected
+        );
+    }
+}
+
+#[test]
 fn probe_port_is_exposed_only_for_udp() {
     let mut cache = cluster(SyncTarget::Zone);
     let spec = "{ gatewayClassName: torii, listeners: [{ port: 9902, protocol: TCP }, { port: 9902, protocol: UDP }] }";
