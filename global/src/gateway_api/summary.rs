@@ -257,6 +257,23 @@ impl Summary {
             && parents.all(|it| self.placement.parent(it, &id.name.namespace).is_none())
     }
 
+    /// Returns a message for each parent that this control plane does not have. In a Kubernetes
+    /// cluster, such a parent can be a Gateway of another class.
+    fn missing_parents(&self, id: &ApiObjectId, object: &Object) -> impl Iterator<Item = String> {
+        let namespace = &id.name.namespace;
+        let is_applied = object.resource.label(label::CLUSTER).is_none();
+        let parents = object.parents.iter().enumerate();
+        let missing = parents.filter(move |(_, parent)| {
+            is_applied && self.placement.parent(parent, namespace).is_none()
+        });
+        missing.filter_map(|(index, parent)| {
+            let (kind, name) = parent.target(namespace)?;
+            Some(format!(
+                "spec.parentRefs[{index}]: the global control plane has no {kind} {name}. Apply it there, or correct the reference"
+            ))
+        })
+    }
+
     /// Sums up one parent of a route over the zones of that parent.
     fn parent(
         &self,
@@ -303,6 +320,10 @@ impl Summary {
             let is_gateway = &*id.kind == "Gateway";
             if self.is_orphan(id, object) {
                 problems.push(error(NO_PARENT.to_owned()));
+            } else {
+                problems.extend(self.missing_parents(id, object).map(|reason| {
+                    problem(Severity::Warning, ProblemCategory::Configuration, reason)
+                }));
             }
             let zones = self.placement.zones_of(&object.resource);
             let answers = self.answers(id, object, &zones);

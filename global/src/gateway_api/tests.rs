@@ -189,6 +189,22 @@ async fn no_zone_receives_gateway_or_certificate_after_their_mesh_is_deleted() {
 }
 
 #[tokio::test]
+async fn misspelled_second_parent_gets_a_warning() {
+    let global = Fixture::new().await;
+    global.create("Gateway", "edge.shop", None, json!({})).await;
+    let route = json!({ "parentRefs": [{ "name": "edge" }, { "name": "egde" }] });
+    global.create("HTTPRoute", "cart.shop", None, route).await;
+    let (_, mut problems) = global.summed.report();
+    problems.retain(|problem| problem.resource.contains("cart.shop"));
+    let [problem] = &problems[..] else {
+        panic!("{problems:?}");
+    };
+    let expected = "spec.parentRefs[1]: the global control plane has no Gateway shop/egde";
+    assert!(!problem.is_error() && problem.reason.starts_with(expected));
+    global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
 async fn condition_is_false_in_any_zone_and_unknown_while_one_is_behind_or_disconnected() {
     let global = Fixture::new().await;
     let ok = |address| Some((ApiCondition::ok(PROGRAMMED), address));
