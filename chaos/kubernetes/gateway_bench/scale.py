@@ -52,6 +52,8 @@ def measure_scale(bench):
         "scale_routes": total,
         "control_plane_mib": resident_mib(zone),
         "control_plane_mib_of": {name: resident_mib(tree) for name, tree in processes.items()},
+        # The rest consists of the pages of the binaries, which the kernel can share and reclaim.
+        "control_plane_anonymous_mib_of": {name: anonymous_mib(tree) for name, tree in processes.items()},
         "control_plane_cores": round(cores, 3),
         "proxy_mib": resident_mib(process_tree(proxy.proc())),
     }
@@ -125,6 +127,11 @@ def stat_fields(process):
 
 def cpu_seconds(processes):
     return sum(int(ticks) for process in processes for ticks in stat_fields(process)[11:13]) / os.sysconf("SC_CLK_TCK")
+
+
+def anonymous_mib(processes):
+    statuses = ((process / "status").read_text() for process in processes)
+    return round(sum(int(status.partition("RssAnon:")[2].split()[0]) for status in statuses) / 1024, 1)
 
 
 def resident_mib(processes):
