@@ -1,6 +1,8 @@
 use super::*;
 use crate::format::universal;
-use crate::{Mode, Stamp, admit};
+use crate::{Mode, ResourceKey, Stamp, admit};
+
+const PRODUCER: &str = "producer";
 
 /// Parses and admits a Kubernetes object whose author claims the role `system`.
 fn admitted(kind: &str, namespace: &str, spec: &str) -> Result<Resource, String> {
@@ -30,8 +32,8 @@ fn role_follows_namespace_and_spec() {
     let foreign = item("kind: MeshService, name: b, namespace: c");
     for (spec, role) in [
         (format!("{{to: [{own}]}}"), PRODUCER),
-        (format!("{{to: [{mesh}, {foreign}]}}"), CONSUMER),
-        (format!("{{from: [{mesh}]}}"), WORKLOAD_OWNER),
+        (format!("{{to: [{mesh}, {foreign}]}}"), "consumer"),
+        (format!("{{from: [{mesh}]}}"), "workload-owner"),
     ] {
         let mut policy = admitted("MeshTimeout", "shop", &spec).unwrap();
         let labels = [label::POLICY_ROLE, label::NAMESPACE, label::ENV];
@@ -49,7 +51,7 @@ fn role_follows_namespace_and_spec() {
         assert_eq!(is_producer_policy(&policy), role == PRODUCER, "{spec}");
     }
     let system = admitted("MeshTimeout", "kuma-system", &format!("{{to: [{own}]}}")).unwrap();
-    assert_eq!(system.label(label::POLICY_ROLE), Some(SYSTEM));
+    assert_eq!(system.label(label::POLICY_ROLE), Some("system"));
     assert_eq!(system.name_in_zone(), "a");
 }
 
@@ -69,7 +71,17 @@ fn object_without_role_is_rejected_in_application_namespace() {
         ),
         (
             "MeshTimeout",
+            format!("{{to: [{own}], rules: [{{default: {{idleTimeout: 1s}}}}]}}"),
+            "split the policy",
+        ),
+        (
+            "MeshTimeout",
             "{targetRef: {kind: MeshGateway, name: g}}".to_owned(),
+            "spec.targetRef.kind",
+        ),
+        (
+            "MeshProxyPatch",
+            "{targetRef: {kind: MeshGateway, name: g}, from: 1, default: {}}".to_owned(),
             "spec.targetRef.kind",
         ),
         (
@@ -80,5 +92,75 @@ fn object_without_role_is_rejected_in_application_namespace() {
     ] {
         let error = admitted(kind, "shop", &spec).unwrap_err();
         assert!(error.contains(reason), "{error}");
+    }
+}
+
+const OWN_ITEMS: &str = r#"[{"targetRef":{"kind":"MeshService","name":"b"}}]"#;
+
+/// Returns whether a policy with the label `producer`, which nothing has validated, is forwarded to
+/// other zones, and whether it applies there as a producer.
+fn acts_as_producer(kind: &KindEntry, spec: &str) -> [bool; 2] {
+    let labels = [(label::POLICY_ROLE, PRODUCER), (label::NAMESPACE, "shop")];
+    let resource = Resource {
+        key: ResourceKey::new(kind.descriptor.name, "default", "a.shop"),
+        labels: labels.into_iter().collect(),
+        spec: spec.to_owned().into(),
+        created: Stamp::default(),
+        modified: Stamp::default(),
+    };
+    let role = kind.decode_target_ref_policy(&resource).unwrap().role;
+    [is_producer_policy(&resource), role == PolicyRole::Producer]
+}
+
+#[test]
+fn kind_without_to_is_never_producer() {
+    let mut without_to = Vec::new();
+    for kind in registry::KINDS
+        .iter()
+        .filter(|kind| kind.is_target_ref_policy())
+    {
+        let (name, spec) = (kind.descriptor.name, format!(r#"{{"to":{OWN_ITEMS}}}"#));
+        if acts_as_producer(kind, &spec) == [true; 2] {
+            continue;
+        }
+        without_to.push(name);
+        let error = admitted(name, "shop", &spec).unwrap_err();
+        assert!(error.contains("spec.to: this kind has no 'to'"), "{error}");
+        for spec in [
+            spec,
+            format!(r#"{{"To":{OWN_ITEMS}}}"#),
+            format!(r#"{{"to":null,"to":{OWN_ITEMS}}}"#),
+            format!(r#"{{"to":{OWN_ITEMS},"from":null,"default":{{}}}}"#),
+        ] {
+            assert_eq!(acts_as_producer(kind, &spec), [false; 2], "{name} {spec}");
+        }
+    }
+    let expected = [
+        "MeshMetric",
+        "MeshPassthrough",
+        "MeshProxyPatch",
+        "MeshTLS",
+        "MeshTrace",
+        "MeshTrafficPermission",
+    ];
+    assert_eq!(without_to, expected);
+}
+
+#[test]
+fn producer_has_only_items_for_its_namespace() {
+    let kind = registry::by_name("MeshTimeout").unwrap();
+    let mesh = r#"[{"targetRef":{"kind":"Mesh"},"default":{"idleTimeout":"1s"}}]"#;
+    for (rest, expected) in [
+        (r#""from":null,"rules":[]"#.to_owned(), true),
+        (format!(r#""from":{mesh}"#), false),
+        (format!(r#""from":[],"from":{mesh}"#), false),
+        (format!(r#""rules":{mesh}"#), false),
+        (r#""default":{}"#.to_owned(), false),
+        // The last of two equal keys is the one that applies.
+        (format!(r#""to":{mesh}"#), false),
+        (r#""to":null"#.to_owned(), false),
+    ] {
+        let spec = format!(r#"{{"to":{OWN_ITEMS},{rest}}}"#);
+        assert_eq!(acts_as_producer(kind, &spec), [expected; 2], "{spec}");
     }
 }

@@ -47,6 +47,70 @@ impl PolicyRole {
             Some(_) => Self::WorkloadOwner,
         }
     }
+
+    /// Returns the label's value.
+    pub(crate) fn as_label(self) -> &'static str {
+        match self {
+            Self::System => "system",
+            Self::Producer => "producer",
+            Self::Consumer => "consumer",
+            Self::WorkloadOwner => "workload-owner",
+        }
+    }
+
+    /// Returns the role of a stored policy, whose spec has this schema and these fields.
+    ///
+    /// The label may come from a zone that did not validate the policy. One that claims to be a
+    /// producer and is not is confined to its namespace.
+    pub(crate) fn of(resource: &Resource, schema: &Value, fields: &Value) -> Self {
+        match Self::from_label(resource.label(label::POLICY_ROLE)) {
+            Self::Producer => resource
+                .label(label::NAMESPACE)
+                .and_then(|namespace| Self::in_namespace(namespace, schema, fields).ok())
+                .unwrap_or(Self::WorkloadOwner),
+            role => role,
+        }
+    }
+
+    /// Returns the role of a policy in an application namespace. A producer has nothing but `to`
+    /// items, because the rest would configure the proxies of other namespaces.
+    ///
+    /// # Errors
+    /// Returns the field and the reason if the policy can have no role.
+    pub(crate) fn in_namespace(
+        namespace: &str,
+        schema: &Value,
+        fields: &Value,
+    ) -> Result<Self, (&'static str, &'static str)> {
+        let to = elements(&fields["to"]);
+        if to.is_empty() {
+            return Ok(Self::WorkloadOwner);
+        }
+        if schema["properties"].get("to").is_none() {
+            let reason = "this kind has no 'to', and applies only to the proxies of its namespace: remove the field";
+            return Err(("spec.to", reason));
+        }
+        if !elements(&fields["from"]).is_empty() {
+            let reason = "it's not allowed to mix 'to' and 'from' arrays in the same policy";
+            return Err(("spec", reason));
+        }
+        if !elements(&fields["rules"]).is_empty() || fields.get("default").is_some() {
+            let reason = "'to' cannot be combined with 'rules' or 'default' outside the control plane's namespace: split the policy";
+            return Err(("spec", reason));
+        }
+        let targets = to
+            .iter()
+            .map(|item| TargetRef::deserialize(&item["targetRef"]));
+        let owned = targets.flatten().filter(|target| target.is_in(namespace));
+        match owned.count() {
+            0 => Ok(Self::Consumer),
+            count if count == to.len() => Ok(Self::Producer),
+            _ => Err((
+                "spec",
+                "it's not allowed to mix producer and consumer items in the same policy",
+            )),
+        }
+    }
 }
 
 /// An entry of `to`, `from` or `rules`, or the single `default` of a policy.
@@ -126,7 +190,7 @@ impl TargetRefPolicy {
                 Some("zone") => PolicyOrigin::Zone,
                 _ => PolicyOrigin::Unknown,
             },
-            role: PolicyRole::from_label(resource.label(label::POLICY_ROLE)),
+            role: PolicyRole::of(resource, schema, &fields),
             target: TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default(),
             to: items("to", part("to")),
             from: items("from", part("from")),

@@ -76,16 +76,24 @@ impl<'a> Attachment<'a> {
 impl TargetRefPolicy {
     /// Returns whether the policy's zone and namespace allow it to apply to the proxy.
     pub fn reaches(&self, proxy: &ProxyAttributes<'_>) -> bool {
-        let in_zone = self.origin != PolicyOrigin::Zone
-            || self.identity.zone().is_none_or(|zone| zone == proxy.zone);
         match self.role {
             PolicyRole::Producer => true,
-            PolicyRole::System => in_zone,
+            PolicyRole::System => self.origin != PolicyOrigin::Zone || self.is_in_zone(proxy.zone),
             PolicyRole::Consumer | PolicyRole::WorkloadOwner => {
-                let namespace = self.identity.namespace();
-                in_zone && namespace.is_some() && namespace == proxy.identity.namespace()
+                let namespace = proxy.identity.namespace();
+                namespace.is_some_and(|namespace| self.is_local_to(namespace, proxy.zone))
             }
         }
+    }
+
+    /// Returns whether the policy was written in `namespace`, either in `zone` or at the global
+    /// control plane.
+    pub(super) fn is_local_to(&self, namespace: &str, zone: &str) -> bool {
+        self.identity.namespace() == Some(namespace) && self.is_in_zone(zone)
+    }
+
+    fn is_in_zone(&self, zone: &str) -> bool {
+        self.identity.zone().is_none_or(|own| own == zone)
     }
 
     /// Returns whether the policy selects `attachment`. A policy that targets a MeshHTTPRoute

@@ -86,6 +86,15 @@ impl TargetRef {
         types.is_empty() || types.contains(&proxy_type)
     }
 
+    /// Returns whether this names a service or route in `namespace`, which is that of its policy.
+    pub(super) fn is_in(&self, namespace: &str) -> bool {
+        matches!(
+            self.kind,
+            TargetKind::MeshService | TargetKind::MeshHTTPRoute
+        ) && !self.name.is_empty()
+            && (self.namespace.is_empty() || self.namespace == namespace)
+    }
+
     /// Returns whether this top-level reference is validated as one for gateways (targetref §2.2).
     pub fn includes_gateways(&self) -> bool {
         match self.kind {

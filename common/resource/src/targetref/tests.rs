@@ -71,6 +71,7 @@ const MESH: &str = "kind: Mesh";
 #[test]
 fn top_level_target_selects_sidecars_and_gateways() {
     let consumer = "kuma.io/policy-role: consumer, k8s.kuma.io/namespace";
+    let producer = "kuma.io/policy-role: producer, k8s.kuma.io/namespace";
     let west = "kuma.io/origin: zone, kuma.io/zone: west";
     for (labels, target, expected) in [
         ("", MESH, (true, true)),
@@ -105,10 +106,14 @@ fn top_level_target_selects_sidecars_and_gateways() {
         (&format!("{consumer}: shop"), MESH, (true, true)),
         (&format!("{consumer}: other"), MESH, (false, false)),
         (west, MESH, (false, false)),
+        // The label does not make a policy for the whole mesh a producer.
+        (&format!("{producer}: shop"), MESH, (true, true)),
+        (&format!("{producer}: other"), MESH, (false, false)),
+        ("kuma.io/policy-role: producer", MESH, (false, false)),
         (
-            &format!("{west}, kuma.io/policy-role: producer"),
+            &format!("kuma.io/origin: global, kuma.io/zone: west, {producer}: shop"),
             MESH,
-            (true, true),
+            (false, false),
         ),
     ] {
         let table = table(&[timeout("t", labels, target, &[(MESH, "1s")])]);
@@ -129,7 +134,7 @@ fn policies_are_ordered_by_target_origin_role_and_name() {
         ("zone", "kuma.io/origin: zone", MESH),
         (
             "zz-role",
-            "kuma.io/origin: zone, kuma.io/policy-role: producer",
+            "kuma.io/origin: zone, kuma.io/policy-role: workload-owner, k8s.kuma.io/namespace: shop",
             MESH,
         ),
         ("by-labels", "", "kind: Dataplane, labels: {app: web}"),
