@@ -229,8 +229,10 @@ impl SidecarView {
     pub fn matched_for_inbound(&self, port: u32) -> MatchedPolicies {
         let mut inbounds = self.proxy.attachments(&self.zone);
         inbounds.retain(|all| all.inbound.is_some_and(|(_, own)| own == port));
-        self.matched
-            .filter(|policy| inbounds.iter().any(|inbound| policy.selects(inbound)))
+        self.matched.filter(|policy| {
+            !self.matched.is_foreign(policy)
+                && inbounds.iter().any(|inbound| policy.selects(inbound))
+        })
     }
 
     /// Returns the policies of kind `K` that may apply to the proxy or its inbounds, sorted by

@@ -18,7 +18,8 @@ use torii_resource::json_kind::GoDuration;
 use torii_resource::kinds::{MeshPassthrough, MeshTLS, MeshTrafficPermission};
 use torii_resource::tags::{SERVICE, Tags, match_rank};
 use torii_resource::targetref::{
-    InboundMatch, MatchedPolicies, SpiffeIdMatchType, TargetKind, TargetRef, TargetRefPolicy,
+    InboundMatch, MatchedPolicies, PolicyRole, SpiffeIdMatchType, TargetKind, TargetRef,
+    TargetRefPolicy,
 };
 
 /// A security rule that cannot be enforced as written.
@@ -61,7 +62,8 @@ fn check(policy: &TargetRefPolicy, effect: &str) -> Option<UnenforcedRule> {
 }
 
 /// Returns the policies that a zone egress applies to an ExternalService with these tags. As in
-/// Kuma, it ignores their zones, namespaces and proxy types.
+/// Kuma, it ignores their zones and proxy types. Unlike in Kuma, it ignores the policies of
+/// application namespaces, which do not own the service.
 pub fn select_for_external(all: &MatchedPolicies, tags: &Tags) -> MatchedPolicies {
     all.filter(|policy| {
         let target = &policy.target;
@@ -73,7 +75,10 @@ pub fn select_for_external(all: &MatchedPolicies, tags: &Tags) -> MatchedPolicie
             _ => false,
         };
         // An egress applies only `from`.
-        is_selected && policy.rules.is_empty() && match_rank(&target.tags, tags).is_some()
+        is_selected
+            && policy.role == PolicyRole::System
+            && policy.rules.is_empty()
+            && match_rank(&target.tags, tags).is_some()
     })
 }
 

@@ -30,7 +30,20 @@ fn item(target: &str) -> String {
 fn role_follows_namespace_and_spec() {
     let (own, mesh) = (item("kind: MeshService, name: b"), item("kind: Mesh"));
     let foreign = item("kind: MeshService, name: b, namespace: c");
+    let by_tag = |tag| {
+        format!(
+            "{{to: [{}]}}",
+            item(&format!("kind: MeshService, name: {tag}"))
+        )
+    };
     for (spec, role) in [
+        (by_tag("b_shop_svc_80"), PRODUCER),
+        (by_tag("b_shop_svc"), PRODUCER),
+        (by_tag("b_bank_svc_80"), "consumer"),
+        (by_tag("b_bank_svc_80, namespace: shop"), "consumer"),
+        (by_tag("b_bank_any"), "consumer"),
+        // The generated name of the MeshService `shop` in the namespace `svc`.
+        (by_tag("default_shop_svc_east_msvc_80"), "consumer"),
         (format!("{{to: [{own}]}}"), PRODUCER),
         (format!("{{to: [{mesh}, {foreign}]}}"), "consumer"),
         (format!("{{from: [{mesh}]}}"), "workload-owner"),

@@ -3,6 +3,7 @@
 use super::{TargetKind, TargetRef};
 use crate::compact_map::CompactMap;
 use crate::meta::{Resource, label};
+use crate::tags::service_namespace;
 
 /// The name and labels by which a reference finds a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +31,15 @@ impl ResourceIdentity {
     /// Returns the Kubernetes namespace, if the resource has one.
     pub fn namespace(&self) -> Option<&str> {
         self.labels.get(label::NAMESPACE)
+    }
+
+    /// Returns whether this resource is in the namespace and zone of `policy`. A resource without a
+    /// namespace belongs to none.
+    pub(super) fn is_owned_by(&self, policy: &Self) -> bool {
+        let zones = self.zone().zip(policy.zone());
+        self.namespace().is_some()
+            && self.namespace() == policy.namespace()
+            && zones.is_none_or(|(own, other)| own == other)
     }
 
     /// Returns whether the name or labels of `target`, a reference in `policy`, select this
@@ -84,6 +94,18 @@ pub enum Destination<'a> {
 }
 
 impl Destination<'_> {
+    /// Returns whether this is a service of the namespace of `policy`. A service tag stands for the
+    /// instances in all zones.
+    pub(super) fn is_owned_by(&self, policy: &ResourceIdentity) -> bool {
+        match *self {
+            Self::Any => false,
+            Self::Tagged { service, .. } => {
+                service_namespace(service).is_some_and(|own| Some(own) == policy.namespace())
+            }
+            Self::Resource { identity, .. } => identity.is_owned_by(policy),
+        }
+    }
+
     /// Returns whether `target`, the reference of a `to` item of `policy`, selects this destination.
     pub fn is_selected(&self, target: &TargetRef, policy: &ResourceIdentity) -> bool {
         match *self {

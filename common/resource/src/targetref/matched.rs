@@ -5,18 +5,24 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Destination, Layer, Merged, TargetKind, TargetRefKind, TargetRefPolicy};
+use super::{
+    Destination, Layer, Merged, PolicyRole, ProxyAttributes, TargetKind, TargetRefKind,
+    TargetRefPolicy,
+};
 
 type Policies = Vec<Arc<TargetRefPolicy>>;
 
 /// TargetRef policies by kind, each list ordered so that later policies override earlier ones.
 ///
-/// Cheap to clone. Two values are equal if they hold the same `Arc`s. Their order is arbitrary, and
-/// only makes them usable as keys.
+/// Cheap to clone. Two values are equal if they hold the same `Arc`s and the same ones are
+/// [foreign](Self::is_foreign). Their order is arbitrary, and only makes them usable as keys.
 #[derive(Clone, Debug, Default)]
 pub struct MatchedPolicies {
     /// Contains no empty lists.
     by_kind: Arc<BTreeMap<&'static str, Policies>>,
+    /// The namespace and zone of the proxy. Set only if one of the producers was written there, so
+    /// that the proxies of different namespaces can otherwise share one value.
+    home: Option<Arc<(String, String)>>,
 }
 
 impl MatchedPolicies {
@@ -50,7 +56,32 @@ impl MatchedPolicies {
         });
         Self {
             by_kind: Arc::new(by_kind.collect()),
+            home: None,
         }
+        .with_home(self.home.clone())
+    }
+
+    /// Records the proxy that these policies select.
+    pub(super) fn for_proxy(self, proxy: &ProxyAttributes<'_>) -> Self {
+        let namespace = proxy.identity.namespace();
+        self.with_home(namespace.map(|name| Arc::new((name.to_owned(), proxy.zone.to_owned()))))
+    }
+
+    fn with_home(mut self, home: Option<Arc<(String, String)>>) -> Self {
+        self.home = home.filter(|home| {
+            let mut producers = self.iter().filter(|it| it.role == PolicyRole::Producer);
+            producers.any(|policy| policy.is_local_to(&home.0, &home.1))
+        });
+        self
+    }
+
+    /// Returns whether `policy` is a producer from another namespace or zone than the proxy's. It
+    /// may affect only the traffic to the services of its own namespace, so not even its presence
+    /// may change anything else.
+    pub fn is_foreign(&self, policy: &TargetRefPolicy) -> bool {
+        let home = self.home.as_deref();
+        policy.role == PolicyRole::Producer
+            && !home.is_some_and(|(namespace, zone)| policy.is_local_to(namespace, zone))
     }
 
     /// Returns the policies that are in only one of the two, if all of them are
@@ -127,6 +158,9 @@ impl MatchedPolicies {
     ///
     /// For a service tag the order is that of the policies. For a stored service a more specific
     /// item also overrides a less specific one. Items for a route override all others.
+    ///
+    /// A [foreign](Self::is_foreign) policy applies only to the destinations and routes that its
+    /// namespace owns, whatever its references match.
     pub fn to_layers(
         &self,
         kind: &str,
@@ -137,9 +171,11 @@ impl MatchedPolicies {
         for policy in self.named(kind) {
             let is_route = |kind| kind == TargetKind::MeshHTTPRoute;
             let items = Layer::all(policy, &policy.to);
-            let selected = items
-                .clone()
-                .filter(|layer| destination.is_selected(&layer.item.target_ref, &policy.identity));
+            let is_foreign = self.is_foreign(policy);
+            let selected = items.clone().filter(|layer| {
+                destination.is_selected(&layer.item.target_ref, &policy.identity)
+                    && (!is_foreign || destination.is_owned_by(&policy.identity))
+            });
             if is_route(policy.target.kind) {
                 let mut names = routes.iter().map(|route| &route.identity.name);
                 if names.any(|name| *name == policy.target.name) {
@@ -159,7 +195,10 @@ impl MatchedPolicies {
                 for_route.extend(route_items.by_ref().filter(|layer| {
                     let target = &layer.item.target_ref;
                     let mut routes = routes.iter().map(|route| &route.identity);
-                    routes.any(|route| route.is_referenced(target, &policy.identity, zone))
+                    routes.any(|route| {
+                        route.is_referenced(target, &policy.identity, zone)
+                            && (!is_foreign || route.is_owned_by(&policy.identity))
+                    })
                 }));
             }
         }
@@ -183,10 +222,12 @@ impl MatchedPolicies {
 
 impl Ord for MatchedPolicies {
     fn cmp(&self, other: &Self) -> Ordering {
-        match Arc::ptr_eq(&self.by_kind, &other.by_kind) {
-            true => Ordering::Equal,
-            false => self.addresses().cmp(other.addresses()),
-        }
+        let policies = if Arc::ptr_eq(&self.by_kind, &other.by_kind) {
+            Ordering::Equal
+        } else {
+            self.addresses().cmp(other.addresses())
+        };
+        policies.then_with(|| self.home.cmp(&other.home))
     }
 }
 

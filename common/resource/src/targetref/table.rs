@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Attachment, MatchedPolicies, TargetKind, TargetRefPolicy};
+use super::{Attachment, MatchedPolicies, PolicyRole, ProxyRole, TargetKind, TargetRefPolicy};
 use crate::meta::ResourceKey;
 
 /// The targetRef policies of one mesh, of all kinds.
@@ -63,6 +63,13 @@ impl PolicyTable {
         &self.effective
     }
 
+    /// Returns the policies that a zone egress may apply. It serves all namespaces, so it has none
+    /// of those that are confined to one.
+    pub fn for_egress(&self) -> MatchedPolicies {
+        self.effective
+            .filter(|policy| matches!(policy.role, PolicyRole::System | PolicyRole::Producer))
+    }
+
     /// Returns whether `policy` selects `attachment`. A policy that targets a MeshHTTPRoute selects
     /// what the route does.
     pub fn selects(&self, policy: &TargetRefPolicy, attachment: &Attachment<'_>) -> bool {
@@ -72,14 +79,23 @@ impl PolicyTable {
         let name = &policy.target.name;
         let routes = self.http_routes.range((name.clone(), String::new())..);
         let mut routes = routes.take_while(|((route, _), _)| route == name);
-        policy.reaches(&attachment.proxy) && routes.any(|(_, route)| route.selects(attachment))
+        // A gateway serves no producer's route, so one with the same name attracts no policy to it.
+        let is_gateway = matches!(attachment.proxy.role, ProxyRole::BuiltinGateway(_));
+        policy.reaches(&attachment.proxy)
+            && routes.any(|(_, route)| {
+                route.selects(attachment) && !(is_gateway && route.role == PolicyRole::Producer)
+            })
     }
 
-    /// Returns the policies that select any of `attachments`.
+    /// Returns the policies that select any of `attachments`, which are parts of one proxy.
     pub fn matching(&self, attachments: &[Attachment<'_>]) -> MatchedPolicies {
-        self.effective.filter(|policy| {
+        let Some(first) = attachments.first() else {
+            return MatchedPolicies::default();
+        };
+        let matched = self.effective.filter(|policy| {
             let mut attachments = attachments.iter();
             attachments.any(|attachment| self.selects(policy, attachment))
-        })
+        });
+        matched.for_proxy(&first.proxy)
     }
 }

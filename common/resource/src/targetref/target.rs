@@ -6,7 +6,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::tags::Tags;
+use crate::tags::{Tags, service_namespace};
 
 /// What a reference selects. Ordered from least to most specific (targetref §2.4).
 #[derive(
@@ -87,11 +87,16 @@ impl TargetRef {
     }
 
     /// Returns whether this names a service or route in `namespace`, which is that of its policy.
+    ///
+    /// A name with an underscore is a service tag. Any other name may still resolve to a
+    /// destination without a namespace, which [`super::MatchedPolicies::to_layers`] checks.
     pub(super) fn is_in(&self, namespace: &str) -> bool {
         matches!(
             self.kind,
             TargetKind::MeshService | TargetKind::MeshHTTPRoute
         ) && !self.name.is_empty()
+            && self.labels.is_empty()
+            && (!self.name.contains('_') || service_namespace(&self.name) == Some(namespace))
             && (self.namespace.is_empty() || self.namespace == namespace)
     }
 

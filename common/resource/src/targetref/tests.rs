@@ -222,3 +222,88 @@ fn undecodable_policy_is_matched_without_entries() {
     );
     assert!(matched.proxy::<MeshProxyPatch>().is_none());
 }
+
+/// Returns the policies of `web-1` in `shop`, given a producer of `namespace` in `zone`.
+fn with_producer(namespace: &str, zone: &str, target: &str) -> MatchedPolicies {
+    let labels = format!(
+        "kuma.io/policy-role: producer, k8s.kuma.io/namespace: {namespace}, kuma.io/zone: {zone}"
+    );
+    let policy = timeout("t", &labels, MESH, &[(target, "1s")]);
+    matching(&table(&[policy]), ProxyRole::Sidecar)
+}
+
+#[test]
+fn producer_applies_elsewhere_only_to_services_of_its_namespace() {
+    let applies = |(namespace, zone), name: &str, destination: Destination<'_>| {
+        let matched = with_producer(namespace, zone, &format!("kind: MeshService, name: {name}"));
+        !matched
+            .to_layers("MeshTimeout", destination, &[])
+            .is_empty()
+    };
+    let (local, foreign, remote) = (("shop", "east"), ("bank", "east"), ("shop", "west"));
+    for (producer, service, expected) in [
+        (foreign, "db_bank_svc_80", true),
+        (remote, "db_shop_svc_80", true),
+        (foreign, "db_data_svc_80", false),
+        (foreign, "db", false),
+        (remote, "db", false),
+        (local, "db", true),
+        (local, "db_data_svc_80", true),
+    ] {
+        let zone = "east";
+        let actual = applies(producer, service, Destination::Tagged { service, zone });
+        assert_eq!(actual, expected, "{producer:?} {service}");
+    }
+    let (bank, west) = (("k8s.kuma.io/namespace", "bank"), ("kuma.io/zone", "west"));
+    for (producer, name, labels, expected) in [
+        (foreign, "db", &[bank][..], true),
+        (foreign, "db_bank_svc_80", &[bank], true),
+        (("bank", "west"), "db", &[bank, west], true),
+        (foreign, "db_bank_svc_80", &[bank, west], false),
+        (("data", "east"), "db_bank_svc_80", &[bank], false),
+        (foreign, "db", &[], false),
+        (local, "db", &[], true),
+    ] {
+        let destination = Destination::Resource {
+            kind: TargetKind::MeshService,
+            identity: &identity("db", labels),
+            port: 80,
+            port_name: "80",
+            zone: "east",
+        };
+        let actual = applies(producer, name, destination);
+        assert_eq!(actual, expected, "{producer:?} {name} {labels:?}");
+    }
+}
+
+#[test]
+fn producer_applies_elsewhere_only_to_routes_of_its_namespace() {
+    for (namespace, route_labels, expected) in [
+        ("bank", "k8s.kuma.io/namespace: bank", true),
+        ("bank", "k8s.kuma.io/namespace: data", false),
+        ("bank", "", false),
+        ("shop", "", true),
+    ] {
+        let route =
+            format!("{{type: MeshHTTPRoute, name: r, labels: {{{route_labels}}}, spec: {{}}}}");
+        let routes = table(&[route]);
+        let routes = routes.effective().of_kind::<MeshHTTPRoute>();
+        let matched = with_producer(namespace, "east", "kind: MeshHTTPRoute, name: r");
+        let (service, zone) = ("db", "east");
+        let layers =
+            matched.to_layers("MeshTimeout", Destination::Tagged { service, zone }, routes);
+        assert_eq!(!layers.is_empty(), expected, "{namespace} {route_labels}");
+    }
+}
+
+#[test]
+fn producer_route_attracts_no_policy_to_gateways() {
+    let table = table(&[
+        "{type: MeshHTTPRoute, name: r, labels: {kuma.io/policy-role: producer, k8s.kuma.io/namespace: bank}, \
+         spec: {to: [{targetRef: {kind: MeshService, name: db}}]}}".to_owned(),
+        timeout("t", "", "kind: MeshHTTPRoute, name: r", &[(MESH, "2s")]),
+    ]);
+    let count = |role| matching(&table, role).of_kind::<MeshTimeout>().len();
+    assert_eq!(count(ProxyRole::Sidecar), 1);
+    assert_eq!(count(ProxyRole::BuiltinGateway("edge")), 0);
+}

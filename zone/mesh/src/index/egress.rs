@@ -75,6 +75,7 @@ impl MeshIndex {
                 subsets: requested,
             })
         });
+        let matched = tables.target_refs.for_egress();
         Some(EgressMesh {
             has_proxies: self.has_proxies(),
             services: services.collect(),
@@ -96,11 +97,11 @@ impl MeshIndex {
                     // Client policies were already applied by the client's own proxy.
                     policies: PolicySet::default(),
                     // Only the egress can check, balance and choose between the real endpoints.
-                    matched: tables.target_refs.effective().clone(),
+                    matched: matched.clone(),
                 }),
                 mesh: settings,
                 zone: context.zone.clone(),
-                matched: tables.target_refs.effective().clone(),
+                matched,
                 otlp_backends: crate::OtlpBackends::default(),
                 policies: tables.policies.clone(),
             },

@@ -173,6 +173,16 @@ impl GatewayGroup {
         }
     }
 
+    /// Returns the targetRef policies, other than routes, that select any listener.
+    fn matched(&self, tables: &Tables) -> MatchedPolicies {
+        let listeners = self.listener_tags();
+        let listeners: Vec<_> = listeners
+            .map(|tags| self.attachment(tags, tables))
+            .collect();
+        let matched = tables.target_refs.matching(&listeners);
+        matched.filter(|policy| !policy.is_route())
+    }
+
     /// Recomputes the targetRef policies and routes of the listeners, or the Gateway of Gateway API
     /// that takes the place of those routes.
     pub(super) fn match_target_refs(&mut self, tables: &Tables) -> RouteChange {
@@ -509,15 +519,7 @@ impl GatewayGroup {
             policies: tables
                 .policies
                 .selecting(AttachmentPoint::Gateway, &self.tags),
-            matched: tables.target_refs.effective().filter(|policy| {
-                let mut listeners = self.listener_tags();
-                !policy.is_route()
-                    && listeners.any(|tags| {
-                        tables
-                            .target_refs
-                            .selects(policy, &self.attachment(tags, tables))
-                    })
-            }),
+            matched: self.matched(tables),
             otlp_backends: tables.otlp_backends.clone(),
             access: tables.access.clone(),
             permissions: match mesh.mtls() {

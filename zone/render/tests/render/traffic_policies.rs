@@ -541,3 +541,267 @@ fn envoy_accepts_sidecar_with_all_traffic_policies() {
     );
     assert_accepted(&envoy(), "sidecar", &rendered.resources);
 }
+
+/// Tests what the owner of the namespace `tenant` can change in the proxies of others.
+mod namespaces {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Services of `bank` and `tenant`, with a MeshGateway and a Gateway that route to them.
+    const SERVICES: &str = "type: Dataplane
+name: pay.bank
+labels: {k8s.kuma.io/namespace: bank}
+networking: {address: 10.0.1.1, inbound: [{port: 80, tags: {kuma.io/service: pay_bank_svc_80, kuma.io/protocol: http}}]}
+---
+type: Dataplane
+name: app.tenant
+labels: {k8s.kuma.io/namespace: tenant}
+networking: {address: 10.0.1.2, inbound: [{port: 80, tags: {kuma.io/service: app_tenant_svc_80, kuma.io/protocol: http}}]}
+---
+type: MeshService
+name: pay.bank
+labels: {kuma.io/display-name: pay, k8s.kuma.io/namespace: bank}
+spec: {selector: {dataplaneRef: {name: pay.bank}}, ports: [{port: 80, targetPort: 80, appProtocol: http}]}
+---
+type: MeshService
+name: app.tenant
+labels: {kuma.io/display-name: app, k8s.kuma.io/namespace: tenant}
+spec: {selector: {dataplaneRef: {name: app.tenant}}, ports: [{port: 80, targetPort: 80, appProtocol: http}]}
+---
+type: ExternalService
+name: outside
+tags: {kuma.io/service: outside, kuma.io/protocol: http}
+networking: {address: '198.51.100.2:80'}
+---
+type: TrafficPermission
+name: all
+sources: [{match: {kuma.io/service: '*'}}]
+destinations: [{match: {kuma.io/service: '*'}}]
+---
+type: TrafficRoute
+name: split
+sources: [{match: {kuma.io/service: '*'}}]
+destinations: [{match: {kuma.io/service: pay_bank_svc_80}}]
+conf: {destination: {kuma.io/service: api}}
+---
+type: MeshHTTPRoute
+name: shared
+spec: {to: [{targetRef: {kind: MeshService, name: stored}, rules: [{matches: [{path: {type: Exact, value: /a}}], default: {}}]}],
+  targetRef: {kind: Dataplane, labels: {routed: 'yes'}}}
+---
+type: MeshHTTPRoute
+name: edge
+spec: {targetRef: {kind: MeshGateway, name: edge}, to: [{targetRef: {kind: Mesh}, rules: [{matches: [{path: {type: PathPrefix, value: /}}],
+  default: {backendRefs: [{kind: MeshService, name: pay_bank_svc_80}, {kind: MeshService, name: api},
+    {kind: MeshService, name: stored, port: 80}, {kind: MeshService, name: app_tenant_svc_80}]}}]}]}
+---
+type: GatewayClass
+name: torii
+spec: {controllerName: torii.io/gateway-controller}
+---
+type: Dataplane
+name: api-gw
+networking: {address: 10.0.1.3, gateway: {type: BUILTIN, tags: {kuma.io/service: edge_bank_gateway, torii.io/gateway: bank/edge}}}
+---
+type: Gateway
+name: edge.bank
+spec: {gatewayClassName: torii, listeners: [{name: http, port: 8080, protocol: HTTP}]}
+---
+type: BackendService
+name: pay.bank
+spec: {ports: [{port: 80, endpoints: [{address: 10.0.1.1, port: 80}]}]}
+---
+type: HTTPRoute
+name: pay.bank
+spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: pay, port: 80}, {group: kuma.io, kind: MeshService, name: api}]}]}";
+
+    /// A kind with `to`, and the rest of an item that has an effect.
+    const KINDS: [(&str, &str); 8] = [
+        ("MeshTimeout", "default: {connectionTimeout: 77s}"),
+        ("MeshRetry", "default: {http: {numRetries: 77}}"),
+        (
+            "MeshCircuitBreaker",
+            "default: {connectionLimits: {maxConnections: 77}}",
+        ),
+        ("MeshHealthCheck", "default: {interval: 77s, tcp: {}}"),
+        (
+            "MeshLoadBalancingStrategy",
+            "default: {loadBalancer: {type: Random}}",
+        ),
+        (
+            "MeshAccessLog",
+            "default: {backends: [{type: File, file: {path: /tmp/log}}]}",
+        ),
+        (
+            "MeshHTTPRoute",
+            "rules: [{matches: [{path: {type: Exact, value: /b}}], default: {backendRefs: [{kind: MeshService, name: app_tenant_svc_80}]}}]",
+        ),
+        (
+            "MeshTCPRoute",
+            "rules: [{default: {backendRefs: [{kind: MeshService, name: app_tenant_svc_80}]}}]",
+        ),
+    ];
+
+    fn client(name: &str, labels: &str) -> String {
+        format!(
+            "type: Dataplane\nname: {name}\nlabels: {{{labels}}}\nnetworking: {{address: 10.0.2.1, \
+             inbound: [{{port: 80, tags: {{kuma.io/service: client, kuma.io/protocol: http}}}}], outbound: [\
+             {{port: 1, tags: {{kuma.io/service: pay_bank_svc_80}}}}, {{port: 2, tags: {{kuma.io/service: api}}}}, \
+             {{port: 3, backendRef: {{kind: MeshService, name: stored, port: 80}}}}, \
+             {{port: 4, backendRef: {{kind: MeshService, labels: {{kuma.io/display-name: pay}}, port: 80}}}}, \
+             {{port: 7001, tags: {{kuma.io/service: app_tenant_svc_80}}}}, \
+             {{port: 7002, backendRef: {{kind: MeshService, labels: {{kuma.io/display-name: app}}, port: 80}}}}]}}"
+        )
+    }
+
+    /// Returns the resources of all proxies by `PROXY TYPE NAME`.
+    fn configuration(documents: &[&str]) -> BTreeMap<String, Value> {
+        let shop = client("shop", "k8s.kuma.io/namespace: shop");
+        let routed = client("routed", "k8s.kuma.io/namespace: shop, routed: 'yes'");
+        let own = client("own", "k8s.kuma.io/namespace: tenant");
+        let index = index(
+            WITH_EGRESS,
+            &[&[SERVICES, &shop, &routed, &own], documents].concat(),
+        );
+        let sidecars = ["shop", "routed", "own"].map(|name| {
+            let view = index.sidecar(&id(name)).unwrap();
+            (
+                name,
+                render_sidecar(&view, None, &DataplaneFeatures::default()),
+            )
+        });
+        let gateways =
+            ["gw", "api-gw"].map(|name| (name, render_gateway(&index.view(&id(name)).unwrap())));
+        let egress = index.egress(&ProxyId::egress("out")).unwrap();
+        let egress = (
+            "egress",
+            render_egress(&egress, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA)),
+        );
+        let mut all = BTreeMap::new();
+        for (proxy, rendered) in sidecars.into_iter().chain(gateways).chain([egress]) {
+            for kind in [
+                TypeUrl::Listener,
+                TypeUrl::Route,
+                TypeUrl::Cluster,
+                TypeUrl::Endpoint,
+            ] {
+                let resources = resources_as_json(&rendered.resources, kind).into_iter();
+                all.extend(
+                    resources.map(|(name, body)| (format!("{proxy} {kind:?} {name}"), body)),
+                );
+            }
+        }
+        all
+    }
+
+    /// Returns the resources that a policy of `tenant` changes. Nothing has validated its role.
+    fn changed_by(kind: &str, role: &str, spec: &str) -> BTreeSet<String> {
+        static BEFORE: std::sync::OnceLock<BTreeMap<String, Value>> = std::sync::OnceLock::new();
+        let before = BEFORE.get_or_init(|| configuration(&[]));
+        let after = configuration(&[&format!(
+            "type: {kind}\nname: p.tenant\nspec: {spec}\nlabels: {{kuma.io/policy-role: {role}, \
+             k8s.kuma.io/namespace: tenant, kuma.io/origin: zone, kuma.io/zone: east}}"
+        )]);
+        let names = before.keys().chain(after.keys());
+        names
+            .filter(|name| before.get(*name) != after.get(*name))
+            .cloned()
+            .collect()
+    }
+
+    fn proxies(changed: &BTreeSet<String>) -> Vec<&str> {
+        let mut proxies: Vec<_> = changed
+            .iter()
+            .filter_map(|name| name.split(' ').next())
+            .collect();
+        proxies.dedup();
+        proxies
+    }
+
+    fn to(target: &str, rest: &str) -> String {
+        format!("{{to: [{{targetRef: {{{target}}}, {rest}}}]}}")
+    }
+
+    #[test]
+    fn system_policy_changes_all_proxies() {
+        let spec = to(
+            "kind: Mesh",
+            "default: {connectionLimits: {maxConnections: 77}}",
+        );
+        let changed = changed_by("MeshCircuitBreaker", "system", &spec);
+        assert_eq!(
+            proxies(&changed),
+            ["api-gw", "egress", "gw", "own", "routed", "shop"]
+        );
+    }
+
+    #[test]
+    fn policy_for_foreign_destination_changes_only_own_proxies() {
+        for (kind, rest) in KINDS {
+            for target in [
+                "kind: MeshService, name: pay_bank_svc_80",
+                "kind: MeshService, name: api",
+                "kind: MeshService, name: stored",
+                "kind: MeshService, name: pay, namespace: bank",
+                "kind: MeshService, name: app, labels: {kuma.io/display-name: pay}",
+            ] {
+                let changed = changed_by(kind, "producer", &to(target, rest));
+                assert_eq!(proxies(&changed), ["own"], "{kind} {target}: {changed:?}");
+            }
+            for (role, target) in [
+                ("producer", "kind: MeshHTTPRoute, name: shared"),
+                ("producer", "kind: Mesh"),
+                ("consumer", "kind: MeshExternalService, name: weather"),
+            ] {
+                let mut changed = changed_by(kind, role, &to(target, rest));
+                changed.retain(|name| !name.starts_with("own "));
+                assert!(changed.is_empty(), "{kind} {target}: {changed:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn producer_changes_only_traffic_to_its_service() {
+        for (kind, rest) in KINDS {
+            for name in ["app", "app_tenant_svc_80"] {
+                let spec = to(&format!("kind: MeshService, name: {name}"), rest);
+                let mut changed = changed_by(kind, "producer", &spec);
+                assert!(proxies(&changed).contains(&"shop"), "{kind} {name}");
+                let is_allowed = |name: &str| {
+                    name.starts_with("own ") || name.contains("tenant") || name.contains(":700")
+                };
+                changed.retain(|name| !is_allowed(name));
+                assert!(changed.is_empty(), "{kind} {name}: {changed:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn inbound_and_proxy_policies_change_only_own_proxies() {
+        let own = "to: [{targetRef: {kind: MeshService, name: app}}]";
+        for (kind, rest) in [
+            (
+                "MeshProxyPatch",
+                "default: {appendModifications: [{cluster: {operation: Patch, value: 'connectTimeout: 77s'}}]}",
+            ),
+            ("MeshTLS", "rules: [{default: {tlsVersion: {min: TLS13}}}]"),
+            (
+                "MeshTimeout",
+                "rules: [{default: {connectionTimeout: 77s}}]",
+            ),
+            (
+                "MeshRateLimit",
+                "from: [{targetRef: {kind: Mesh}, default: {local: {http: {requestRate: {num: 1, interval: 1s}}}}}]",
+            ),
+        ] {
+            for (role, spec) in [
+                ("producer", format!("{{{own}, {rest}}}")),
+                ("workload-owner", format!("{{{rest}}}")),
+            ] {
+                let changed = changed_by(kind, role, &spec);
+                assert_eq!(proxies(&changed), ["own"], "{kind} {role}: {changed:?}");
+            }
+        }
+    }
+}

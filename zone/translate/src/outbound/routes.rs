@@ -37,7 +37,8 @@ impl<'a> OutboundRoutes<'a, '_> {
     ///
     /// As in Kuma, MeshHTTPRoutes apply only to HTTP services and then hide MeshTCPRoutes. A sidecar
     /// with a MeshHTTPRoute for any service ignores TrafficRoutes for all HTTP services, and one with
-    /// a MeshTCPRoute ignores them for all other services.
+    /// a MeshTCPRoute ignores them for all other services. The route of another namespace replaces
+    /// only the TrafficRoute of the service that it applies to.
     pub(super) fn resolve(
         &self,
         traffic_route: Option<&'a Policy<TrafficRoute>>,
@@ -65,8 +66,10 @@ impl<'a> OutboundRoutes<'a, '_> {
             _ => tcp_routes,
         };
         let applied = http.last().or_else(|| tcp.last()).map(|layer| layer.policy);
-        let replacement =
-            applied.or_else(|| same_protocol.iter().rfind(|route| has_service(route)));
+        let mut others = same_protocol
+            .iter()
+            .filter(|route| !matched.is_foreign(route));
+        let replacement = applied.or_else(|| others.rfind(|route| has_service(route)));
         let mut target = if !http.is_empty() {
             // The backends may use different versions of HTTP, which have only TCP in common.
             OutboundTarget {
