@@ -7,6 +7,7 @@
 mod disconnected;
 mod handle;
 pub(crate) mod last_known_good;
+pub(crate) mod membership;
 pub(crate) mod problems;
 mod render;
 pub(crate) mod resolver;
@@ -32,6 +33,7 @@ use torii_store::{Batch, Store, StoreEvent, View};
 
 use crate::cross_zone::ingress::AdvertisedServices;
 use crate::cross_zone::tunnel::TunnelIdentity;
+use crate::engine::membership::ExcludedDataplanes;
 use crate::engine::problems::{ConfigErrors, ProblemSources};
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::gateway_api::ResolvedStatuses;
@@ -83,6 +85,7 @@ pub(crate) struct Engine {
     advertised_services: AdvertisedServices,
     tunnel: Option<TunnelIdentity>,
     config_errors: ConfigErrors,
+    excluded: ExcludedDataplanes,
     problems: ProblemSources,
     requests: mpsc::UnboundedReceiver<EngineRequest>,
     /// The latest idle checkpoint. It takes effect once the engine has reached its local revision.
@@ -117,6 +120,7 @@ impl Engine {
             advertised_services: AdvertisedServices::default(),
             tunnel: None,
             config_errors: ConfigErrors::default(),
+            excluded: ExcludedDataplanes::default(),
             problems: ProblemSources::default(),
             requests,
             idle_checkpoint: None,
@@ -194,6 +198,9 @@ impl Engine {
             self.disconnect_if_deleted(&id);
         }
         let keys = batch.changes.iter().map(|change| &change.key);
+        for key in keys.clone() {
+            self.excluded.update(key, &self.store.view());
+        }
         self.endpoint_health.record_changes(keys, clock::now());
         let changes = batch
             .changes
@@ -238,6 +245,7 @@ impl Engine {
         for dataplane in view.list(Dataplane::DESCRIPTOR.name) {
             self.reauthorize(dataplane);
         }
+        self.excluded = ExcludedDataplanes::new(view);
         // A snapshot does not list deletions, so check every connected proxy.
         for id in self.snapshots.connected_proxies() {
             self.disconnect_if_deleted(&id);

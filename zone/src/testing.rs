@@ -150,6 +150,16 @@ impl TestZone {
         zone
     }
 
+    /// Sets `constraints.dataplaneProxy` of the mesh `default` to these YAML fields.
+    pub(crate) async fn set_constraints(&self, fields: &str) {
+        let mesh = resource(&format!(
+            "{{type: Mesh, name: default, labels: {{kuma.io/origin: global}}, constraints: {{dataplaneProxy: {{{fields}}}}}}}"
+        ));
+        let stored = self.store.view().get(&mesh.key).cloned();
+        let change = torii_api::resources::system_change::copy(mesh, stored.as_deref());
+        self.commit(change.into_iter().collect(), None).await;
+    }
+
     /// Commits changes, optionally with a KDS checkpoint.
     pub(crate) async fn commit(&self, changes: Vec<Change>, checkpoint: Option<&str>) {
         let fence_state = checkpoint.map(|checkpoint| FenceState {

@@ -21,6 +21,7 @@ pub mod json_kind;
 pub mod kind;
 pub mod kinds;
 pub mod labels;
+pub mod membership;
 pub mod mesh_ca;
 pub mod meta;
 pub mod name;

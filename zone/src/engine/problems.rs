@@ -41,6 +41,8 @@ pub(crate) struct ProblemSources {
     pub(crate) shadowed: Vec<ShadowedGateway>,
     /// Ports that different gateways listen on at the same address.
     pub(crate) port_conflicts: Vec<PortConflict>,
+    /// Dataplanes that the constraints of their Mesh exclude.
+    pub(crate) excluded: Vec<Problem>,
     /// CA errors by mesh name.
     pub(crate) ca_errors: BTreeMap<String, String>,
     /// One proxy for each mesh that has proxies but no Mesh resource.
@@ -70,6 +72,7 @@ impl ProblemSources {
         let mut all: Vec<Problem> = unused
             .chain(ca_errors)
             .chain(self.missing_meshes.iter().map(missing_mesh))
+            .chain(self.excluded.iter().cloned())
             .chain(shadowed)
             .chain(self.port_conflicts.iter().map(port_conflict))
             .chain(self.degraded_services.iter().map(DegradedService::problem))

@@ -80,6 +80,7 @@ impl Engine {
             port_conflicts: self
                 .index
                 .port_conflicts(|id| self.snapshots.is_connected(id)),
+            excluded: self.excluded.problems().collect(),
             ca_errors,
             missing_meshes: self.proxies_without_mesh(),
             failing_backends: self.failing_backends(&degraded),

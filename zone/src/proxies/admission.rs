@@ -177,6 +177,7 @@ impl ProxyAdmission {
             None => {
                 let view = self.store.view();
                 let proxy = self.authorize_stored(&token, &id, &view)?;
+                check_membership(&id, &view)?;
                 // The proxy may have self-registered and then been marked not ready when it
                 // disconnected.
                 if let Some(restore) = unready::mark_ready(&view, &id) {
@@ -357,7 +358,11 @@ impl ProxyAdmission {
                 let stored_proxy = self
                     .authorize_stored(token, id, &view)
                     .map_err(|status| name_taken_status(&status))?;
-                match self.registration_action(id, (&submitted, resource), stored, &view)? {
+                let action = self.registration_action(id, (&submitted, resource), stored, &view)?;
+                if action == RegistrationAction::Keep {
+                    check_membership(id, &view)?;
+                }
+                match action {
                     RegistrationAction::Keep => match unready::mark_ready(&view, id) {
                         None => return Ok(stored_proxy),
                         Some(restore) => match self.store.propose(restore).await {
@@ -466,6 +471,16 @@ impl Drop for StreamGuard {
             self.admission.disconnects.begin(self.id.clone(), grace);
         }
     }
+}
+
+/// Rejects a proxy whose stored Dataplane was written before the Mesh's constraints excluded it.
+fn check_membership(id: &ProxyId, view: &View) -> Result<(), Status> {
+    let stored = view.get(&id.key());
+    stored
+        .map_or(Ok(()), |stored| {
+            engine::membership::check_stored(stored, view)
+        })
+        .map_err(|violations| Status::invalid_argument(format!("{}: {violations}", id.key())))
 }
 
 /// Converts a failed Dataplane write to a status for the proxy's log.

@@ -14,7 +14,8 @@ use torii_resource::defaults::DEFAULT_POLICY_REVISION;
 use torii_resource::kinds::{Mesh, TrafficPermission};
 use torii_resource::labels::Labels;
 use torii_resource::{
-    Access, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Stamp, admit, registry,
+    Access, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Stamp, admit, membership,
+    registry,
 };
 use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
@@ -200,6 +201,10 @@ impl ProposalBuilder {
             None => ownership::check_revocation_list(input.mode, &parsed.key)?,
         }
         let resource = admit_resource(input.mode, parsed, stored)?;
+        if let Some(mesh) = after.get(&ResourceKey::of::<Mesh>("", &resource.key.mesh)) {
+            membership::check((&resource.key, &resource.labels, &resource.spec), mesh)
+                .map_err(|violations| Problem::invalid(title::PROCESS, violations))?;
+        }
         if *input.mode == Mode::Global {
             self.metadata.extend(system_change::mark_in_use(
                 input.view,

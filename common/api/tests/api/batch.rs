@@ -288,3 +288,42 @@ async fn every_write_path_warns_about_effect_on_stored_gateway() {
         response.text()
     );
 }
+
+#[tokio::test]
+async fn dataplane_that_mesh_excludes_is_not_created_or_updated() {
+    let fixture = Fixture::zone().await;
+    let mesh = "{type: Mesh, name: default, constraints: {dataplaneProxy: \
+                {requirements: [{tags: {kuma.io/zone: east}}], restrictions: [{tags: {team: b}}]}}}";
+    let mesh = torii_resource::format::universal::parse(mesh, "test").unwrap();
+    let mut constrained = empty_resource::<Mesh>("", "default");
+    constrained.spec = mesh[0].resource.spec.clone();
+    fixture
+        .store(constrained, &[("kuma.io/origin", "global")])
+        .await;
+    let dataplane = |name: &str, team: &str| {
+        let inbound = json!({"port": 80, "tags": {"kuma.io/service": "web", "team": team}});
+        let networking = json!({"address": "10.0.0.1", "inbound": [inbound]});
+        json!({"type": "Dataplane", "mesh": "default", "name": name, "networking": networking})
+            .to_string()
+    };
+    assert_eq!(apply(&fixture, &dataplane("old", "a")).await.status, 200);
+    let revision = fixture.revision();
+    for name in ["old", "new"] {
+        let (path, body) = (
+            format!("/meshes/default/dataplanes/{name}"),
+            dataplane(name, "b"),
+        );
+        for response in [
+            fixture.put(&path, &body).await,
+            apply(&fixture, &body).await,
+        ] {
+            let text = response.text();
+            assert_eq!(response.status, 400, "{text}");
+            assert!(
+                text.contains("constraints.dataplaneProxy.restrictions[0]"),
+                "{text}"
+            );
+        }
+    }
+    assert_eq!(fixture.revision(), revision);
+}

@@ -113,6 +113,43 @@ async fn proxy_of_a_gateway_needs_a_token_for_that_gateway() {
     assert_eq!(admitted.err(), None);
 }
 
+#[tokio::test]
+async fn excluded_proxy_cannot_register_or_reconnect_and_is_reported() {
+    let zone = TestZone::synced().await;
+    let rejected = Some(Code::InvalidArgument);
+    let _running = register(&zone, "running", &service_token("old"), "old")
+        .await
+        .unwrap();
+    apply(&zone, "applied", "old").await;
+    zone.set_constraints("restrictions: [{tags: {kuma.io/service: old}}]")
+        .await;
+
+    for name in ["new", "running"] {
+        let admitted = register(&zone, name, &service_token("old"), "old").await;
+        assert_eq!(admitted.err(), rejected, "{name}");
+    }
+    assert!(stored(&zone, "new").is_none());
+    let applied = call("applied", Some(&token("applied")), None);
+    assert_eq!(admit(&zone, &applied).await.err(), rejected);
+    let allowed = register(&zone, "new", &service_token("edge"), "edge").await;
+    assert_eq!(allowed.err(), None);
+
+    // Admitting a proxy waits for the engine, which has then seen the earlier changes.
+    let reported = || {
+        let status = zone.admission.engine.status().borrow().clone();
+        let problems = status.problems.iter();
+        let problems = problems.filter(|problem| problem.reason.contains("restrictions[0]"));
+        problems
+            .map(|problem| problem.name.clone())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(reported(), ["applied", "running"]);
+    zone.set_constraints("").await;
+    assert_eq!(admit(&zone, &applied).await.err(), None);
+    assert_eq!(reported(), [""; 0]);
+    zone.shutdown().await;
+}
+
 /// Covers the token rules of control-plane-api §12.2.
 #[tokio::test]
 async fn token_must_match_proxy_name_or_service() {

@@ -21,7 +21,7 @@ use torii_auth::{DataplaneToken, ProxyToken, TokenError};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, EnvoyAdmin, ZoneEgress, ZoneIngress};
 use torii_resource::kinds::{Dataplane as DataplaneKind, Mesh};
-use torii_resource::{ResourceKey, admit, tags};
+use torii_resource::{ResourceKey, admit, membership, tags};
 use torii_runtime::{
     BodyReadError, PeerInfo, PreauthBodyReader, RejectionLog, blocking_pool, clock,
 };
@@ -295,20 +295,21 @@ impl Bootstrap {
         }
         let id = proxy_id(&request.proxy_type, &request.mesh, &request.name);
         let view = self.admission.store.view();
-        if !id.is_zone_proxy() && view.get(&ResourceKey::of::<Mesh>("", &id.mesh)).is_none() {
+        let mesh = view.get(&ResourceKey::of::<Mesh>("", &id.mesh));
+        if !id.is_zone_proxy() && mesh.is_none() {
             let reason = format!("mesh: mesh {:?} does not exist", id.mesh);
             return Err(BootstrapRejection::Invalid(reason));
         }
-        let (spec, authorized) = if request.dataplane_resource.is_empty() {
+        let (spec, labels, authorized) = if request.dataplane_resource.is_empty() {
             let stored = view.get(&id.key()).ok_or(BootstrapRejection::NotReady)?;
             let context = (&view, self.admission.allow_name_only_tokens);
             let authorized = AuthenticatedProxy::authorize_stored(token, &id, stored, context);
-            (stored.spec.clone(), authorized)
+            (stored.spec.clone(), stored.labels.clone(), authorized)
         } else {
             let resource = parse_resource(&request.dataplane_resource, &id)
                 .map_err(BootstrapRejection::Invalid)?;
             // ADS would reject it too, but that error would only appear in Envoy's log.
-            admit(
+            let admitted = admit(
                 &resource,
                 view.get(&resource.key).map(Arc::as_ref),
                 &self.admission.api.mode,
@@ -323,7 +324,7 @@ impl Bootstrap {
             );
             let authorized =
                 AuthenticatedProxy::authorize_submitted(token, &id, &resource, context);
-            (resource.spec, authorized)
+            (admitted.spec, admitted.labels, authorized)
         };
         authorized.map_err(|reason| {
             self.admission.record_rejection(&id, &reason.to_string());
@@ -336,6 +337,13 @@ impl Bootstrap {
                 }
             }
         })?;
+        if let Some(mesh) = mesh {
+            membership::check((&id.key(), &labels, &spec), &mesh.spec).map_err(|violations| {
+                let reason = format!("{}: {violations}", id.key());
+                self.admission.record_rejection(&id, &reason);
+                BootstrapRejection::Invalid(reason)
+            })?;
+        }
         let info = if id.is_ingress() {
             ZoneIngress::decode(spec).map(ProxyProperties::from)
         } else if id.is_egress() {

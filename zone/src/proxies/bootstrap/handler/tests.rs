@@ -84,6 +84,22 @@ async fn response_uses_kuma_dp_json_format() {
 }
 
 #[tokio::test]
+async fn proxy_that_mesh_excludes_does_not_start() {
+    let zone = TestZone::synced().await;
+    for (name, status) in [("east", 200), ("west", 422)] {
+        let requirements = format!("requirements: [{{tags: {{kuma.io/zone: {name}}}}}]");
+        zone.set_constraints(&requirements).await;
+        let reply = post(&zone, &body(&token("gw"))).await;
+        assert_eq!(reply.status, status, "{}", reply.body);
+        let names_field = reply
+            .body
+            .contains("constraints.dataplaneProxy.requirements");
+        assert_eq!(names_field, status == 422);
+    }
+    zone.shutdown().await;
+}
+
+#[tokio::test]
 async fn transparent_proxy_flag_reaches_dataplane_that_envoy_submits() {
     use base64::Engine as _;
 
