@@ -22,6 +22,10 @@ pub trait JsonKind: 'static {
     /// in its schema is stored with the resource.
     type Spec: DeserializeOwned + JsonSchema + Send + Sync + 'static;
 
+    /// Whether a Kubernetes object of the kind must be in the control plane's namespace, because it
+    /// affects the whole mesh and has no role to confine it (targetref §1.1).
+    const SYSTEM_NAMESPACE_ONLY: bool;
+
     /// Static properties of the kind.
     const DESCRIPTOR: Descriptor;
 

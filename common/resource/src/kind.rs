@@ -282,6 +282,10 @@ pub struct KindEntry {
     pub descriptor: Descriptor,
     /// Policy-specific properties, or `None` if the kind is not a policy.
     pub policy: Option<PolicyEntry>,
+    /// See [`JsonKind::SYSTEM_NAMESPACE_ONLY`].
+    pub(crate) system_namespace_only: bool,
+    /// See [`TargetRefKind::GATEWAY_TARGET_SYSTEM_ONLY`].
+    pub(crate) gateway_target_system_only: bool,
     validator: Validator,
 }
 
@@ -309,6 +313,8 @@ impl KindEntry {
         Self {
             descriptor: K::DESCRIPTOR,
             policy: None,
+            system_namespace_only: false,
+            gateway_target_system_only: false,
             validator: Validator::Message {
                 validate: ValidatedSpec::new::<K>,
                 warnings: |spec| Ok(K::warnings(&K::Spec::decode(spec)?)),
@@ -331,13 +337,17 @@ impl KindEntry {
 
     /// Returns the entry for targetRef policy kind `K`.
     pub const fn target_ref_policy<K: TargetRefKind>() -> Self {
-        Self::with_json_spec::<K>(Some(TargetRefPolicy::decode::<K>))
+        let mut entry = Self::with_json_spec::<K>(Some(TargetRefPolicy::decode::<K>));
+        entry.gateway_target_system_only = K::GATEWAY_TARGET_SYSTEM_ONLY;
+        entry
     }
 
     const fn with_json_spec<K: JsonKind>(decode_policy: Option<DecodePolicyFn>) -> Self {
         Self {
             descriptor: K::DESCRIPTOR,
             policy: None,
+            system_namespace_only: K::SYSTEM_NAMESPACE_ONLY,
+            gateway_target_system_only: false,
             validator: Validator::Json {
                 schema: json_kind::schema::<K>,
                 validate: json_kind::validate::<K>,

@@ -12,28 +12,6 @@ use crate::targetref::{PolicyRole, TargetKind, TargetRef};
 use crate::violation::Violations;
 use crate::{json_kind, registry};
 
-/// Kinds that affect the whole mesh and have no role to confine them (targetref §1.1).
-const SYSTEM_ONLY_KINDS: [&str; 5] = [
-    "HostnameGenerator",
-    "MeshExternalService",
-    "MeshIdentity",
-    "MeshOpenTelemetryBackend",
-    "MeshTrust",
-];
-
-/// Kinds that only a system policy may attach to a gateway or route (targetref §2.2).
-const GATEWAY_KINDS: [&str; 9] = [
-    "MeshFaultInjection",
-    "MeshHTTPRoute",
-    "MeshMetric",
-    "MeshProxyPatch",
-    "MeshRateLimit",
-    "MeshRetry",
-    "MeshTCPRoute",
-    "MeshTimeout",
-    "MeshTrace",
-];
-
 /// Returns whether a resource is a producer policy, which applies in all zones. Checks the spec as
 /// well as the label, because the resource may come from a zone that did not validate it.
 pub fn is_producer_policy(resource: &Resource) -> bool {
@@ -66,7 +44,7 @@ pub(crate) fn set_labels(
         }
         return;
     };
-    if SYSTEM_ONLY_KINDS.contains(&descriptor.name) {
+    if kind.system_namespace_only {
         let kind = descriptor.name;
         let reason = format!("a {kind} can only be created in the control plane's namespace");
         violations.add("metadata.namespace", reason);
@@ -82,7 +60,7 @@ pub(crate) fn set_labels(
         // Validation reports a malformed spec.
         let fields = json_kind::parse(spec).unwrap_or_default();
         let target = TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default();
-        if GATEWAY_KINDS.contains(&descriptor.name)
+        if kind.gateway_target_system_only
             && matches!(
                 target.kind,
                 TargetKind::MeshGateway | TargetKind::MeshHTTPRoute

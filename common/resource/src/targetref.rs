@@ -39,6 +39,10 @@ pub trait TargetRefKind: JsonKind {
     /// The `default` of an item in `to`, `from` or `rules`, or of the whole policy.
     type Conf: DeserializeOwned;
 
+    /// Whether only a policy in the control plane's namespace may have a MeshGateway or
+    /// MeshHTTPRoute as its top-level target (targetref §2.2).
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool;
+
     /// Returns the values that Kuma accepts but Envoy would reject. A policy that has any, which can
     /// arrive from a Kuma global control plane, is [invalid](TargetRefPolicy::invalid).
     fn unusable_values(_spec: &Self::Spec) -> Violations {

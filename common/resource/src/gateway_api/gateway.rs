@@ -26,6 +26,7 @@ pub struct GatewayClass {
 impl JsonKind for GatewayClass {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor {
         namespaced: false,
         ..descriptor("GatewayClass", "gatewayclasses", &["gc"])
@@ -56,6 +57,7 @@ pub struct Gateway {
 impl JsonKind for Gateway {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("Gateway", "gateways", &["gtw"]);
 }
 
@@ -72,6 +74,7 @@ pub struct ListenerSet {
 impl JsonKind for ListenerSet {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("ListenerSet", "listenersets", &["lset"]);
 }
 

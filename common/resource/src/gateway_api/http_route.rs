@@ -24,6 +24,7 @@ pub struct HTTPRoute {
 impl JsonKind for HTTPRoute {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("HTTPRoute", "httproutes", &[]);
 }
 
@@ -287,6 +288,7 @@ pub struct GRPCRoute {
 impl JsonKind for GRPCRoute {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("GRPCRoute", "grpcroutes", &[]);
 }
 

@@ -22,6 +22,7 @@ pub struct ReferenceGrant {
 impl JsonKind for ReferenceGrant {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("ReferenceGrant", "referencegrants", &["refgrant"]);
 }
 
@@ -65,6 +66,7 @@ pub struct BackendTLSPolicy {
 impl JsonKind for BackendTLSPolicy {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         descriptor("BackendTLSPolicy", "backendtlspolicies", &["btlspolicy"]);
 }

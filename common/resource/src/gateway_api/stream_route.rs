@@ -22,6 +22,7 @@ pub struct TLSRoute {
 impl JsonKind for TLSRoute {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("TLSRoute", "tlsroutes", &[]);
 }
 
@@ -38,6 +39,7 @@ pub struct TCPRoute {
 impl JsonKind for TCPRoute {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("TCPRoute", "tcproutes", &[]);
 }
 
@@ -54,6 +56,7 @@ pub struct UDPRoute {
 impl JsonKind for UDPRoute {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("UDPRoute", "udproutes", &[]);
 }
 

@@ -23,6 +23,7 @@ pub struct KubernetesNamespace {
 impl JsonKind for KubernetesNamespace {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor {
         namespaced: false,
         ..descriptor("KubernetesNamespace", "kubernetesnamespaces", &[])
@@ -42,6 +43,7 @@ pub struct BackendService {
 impl JsonKind for BackendService {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor {
         sync: SyncFlags::ZONE_ONLY,
         ..descriptor("BackendService", "backendservices", &[])
@@ -101,6 +103,7 @@ impl fmt::Debug for TLSSecret {
 impl JsonKind for TLSSecret {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor {
         access: Access::Admin,
         ..descriptor("TLSSecret", "tlssecrets", &[])
@@ -118,5 +121,6 @@ pub struct CABundle {
 impl JsonKind for CABundle {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("CABundle", "cabundles", &[]);
 }

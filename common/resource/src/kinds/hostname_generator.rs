@@ -77,6 +77,7 @@ impl HostnameGeneratorSelector {
 impl JsonKind for HostnameGenerator {
     type Spec = HostnameGeneratorSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = true;
     const DESCRIPTOR: Descriptor = Descriptor {
         scope: Scope::Global,
         ..Descriptor::json(

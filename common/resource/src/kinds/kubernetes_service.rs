@@ -68,6 +68,7 @@ pub struct KubernetesServicePort {
 impl JsonKind for KubernetesService {
     type Spec = Self;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Self::DESCRIPTOR;
 }
 

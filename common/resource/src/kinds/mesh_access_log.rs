@@ -152,11 +152,14 @@ impl AccessLogSpec {
 
 impl TargetRefKind for MeshAccessLog {
     type Conf = AccessLogConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 }
 
 impl JsonKind for MeshAccessLog {
     type Spec = AccessLogSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshAccessLog", "meshaccesslogs", &["mal"], SyncFlags::BOTH);
 

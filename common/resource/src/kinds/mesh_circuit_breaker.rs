@@ -135,6 +135,7 @@ pub struct MeshFailurePercentageDetector {
 impl JsonKind for MeshCircuitBreaker {
     type Spec = MeshCircuitBreakerSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshCircuitBreaker",
         "meshcircuitbreakers",
@@ -176,6 +177,8 @@ impl JsonKind for MeshCircuitBreaker {
 
 impl TargetRefKind for MeshCircuitBreaker {
     type Conf = MeshCircuitBreakerConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 }
 
 impl MeshCircuitBreakerConf {

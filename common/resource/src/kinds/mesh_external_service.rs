@@ -25,6 +25,7 @@ pub struct MeshExternalService;
 impl JsonKind for MeshExternalService {
     type Spec = MeshExternalServiceSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = true;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshExternalService",
         "meshexternalservices",

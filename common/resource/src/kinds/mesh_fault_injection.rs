@@ -138,6 +138,7 @@ fn validate_conf(path: &str, conf: &FaultConf, violations: &mut Violations) {
 impl JsonKind for MeshFaultInjection {
     type Spec = MeshFaultInjectionSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshFaultInjection",
         "meshfaultinjections",
@@ -186,6 +187,8 @@ impl JsonKind for MeshFaultInjection {
 
 impl TargetRefKind for MeshFaultInjection {
     type Conf = FaultConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }
 
 #[cfg(test)]

@@ -130,6 +130,7 @@ pub struct MeshGrpcCheck {
 impl JsonKind for MeshHealthCheck {
     type Spec = MeshHealthCheckSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshHealthCheck",
         "meshhealthchecks",
@@ -162,6 +163,8 @@ impl JsonKind for MeshHealthCheck {
 
 impl TargetRefKind for MeshHealthCheck {
     type Conf = MeshHealthCheckConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {

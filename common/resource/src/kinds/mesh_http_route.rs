@@ -27,6 +27,7 @@ pub struct MeshHTTPRoute;
 impl JsonKind for MeshHTTPRoute {
     type Spec = HttpRouteSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshHTTPRoute",
         "meshhttproutes",
@@ -52,6 +53,8 @@ impl JsonKind for MeshHTTPRoute {
 
 impl TargetRefKind for MeshHTTPRoute {
     type Conf = HttpRouteConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }
 
 impl HttpRouteRule {

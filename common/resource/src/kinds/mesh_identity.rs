@@ -16,6 +16,7 @@ pub struct MeshIdentity;
 impl JsonKind for MeshIdentity {
     type Spec = MeshIdentitySpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = true;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshIdentity", "meshidentities", &["mid"], SyncFlags::BOTH);
 

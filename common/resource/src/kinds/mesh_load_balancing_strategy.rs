@@ -327,6 +327,7 @@ impl LocalZoneAffinity {
 impl JsonKind for MeshLoadBalancingStrategy {
     type Spec = MeshLoadBalancingStrategySpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshLoadBalancingStrategy",
         "meshloadbalancingstrategies",
@@ -359,6 +360,8 @@ impl JsonKind for MeshLoadBalancingStrategy {
 
 impl TargetRefKind for MeshLoadBalancingStrategy {
     type Conf = MeshLoadBalancingStrategyConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {

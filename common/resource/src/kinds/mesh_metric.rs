@@ -238,11 +238,14 @@ impl MetricConf {
 
 impl TargetRefKind for MeshMetric {
     type Conf = MetricConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }
 
 impl JsonKind for MeshMetric {
     type Spec = MetricSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshMetric", "meshmetrics", &["mm"], SyncFlags::BOTH);
 

@@ -18,6 +18,7 @@ pub struct MeshMultiZoneService;
 impl JsonKind for MeshMultiZoneService {
     type Spec = MeshMultiZoneServiceSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshMultiZoneService",
         "meshmultizoneservices",

@@ -85,6 +85,7 @@ pub enum OtlpPrecedence {
 impl JsonKind for MeshOpenTelemetryBackend {
     type Spec = OtlpBackendSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = true;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshOpenTelemetryBackend",
         "meshopentelemetrybackends",

@@ -204,6 +204,7 @@ impl MeshPassthroughSpec {
 impl JsonKind for MeshPassthrough {
     type Spec = MeshPassthroughSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshPassthrough",
         "meshpassthroughs",
@@ -224,6 +225,8 @@ impl JsonKind for MeshPassthrough {
 
 impl TargetRefKind for MeshPassthrough {
     type Conf = PassthroughConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 }
 
 #[cfg(test)]

@@ -231,11 +231,14 @@ impl ProxyModification {
 
 impl TargetRefKind for MeshProxyPatch {
     type Conf = ProxyPatchConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }
 
 impl JsonKind for MeshProxyPatch {
     type Spec = ProxyPatchSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshProxyPatch",
         "meshproxypatches",

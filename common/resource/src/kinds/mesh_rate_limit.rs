@@ -265,6 +265,7 @@ fn is_header_name(name: &str) -> bool {
 impl JsonKind for MeshRateLimit {
     type Spec = MeshRateLimitSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshRateLimit", "meshratelimits", &["mrl"], SyncFlags::BOTH);
 
@@ -332,6 +333,8 @@ impl JsonKind for MeshRateLimit {
 
 impl TargetRefKind for MeshRateLimit {
     type Conf = RateLimitConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }
 
 #[cfg(test)]

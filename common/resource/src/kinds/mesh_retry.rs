@@ -266,6 +266,7 @@ impl MeshRetryOn {
 impl JsonKind for MeshRetry {
     type Spec = MeshRetrySpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshRetry", "meshretries", &["mr"], SyncFlags::BOTH);
 
@@ -290,6 +291,8 @@ impl JsonKind for MeshRetry {
 
 impl TargetRefKind for MeshRetry {
     type Conf = MeshRetryConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {

@@ -21,6 +21,7 @@ pub struct MeshService;
 impl JsonKind for MeshService {
     type Spec = MeshServiceSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshService",
         "meshservices",

@@ -68,6 +68,7 @@ impl TcpRouteRule {
 impl JsonKind for MeshTCPRoute {
     type Spec = TcpRouteSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTCPRoute", "meshtcproutes", &["mtcpr"], SyncFlags::BOTH);
 
@@ -113,4 +114,6 @@ impl JsonKind for MeshTCPRoute {
 
 impl TargetRefKind for MeshTCPRoute {
     type Conf = TcpRouteConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }

@@ -61,6 +61,7 @@ pub struct MeshTimeoutHttp {
 impl JsonKind for MeshTimeout {
     type Spec = MeshTimeoutSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTimeout", "meshtimeouts", &["mt"], SyncFlags::BOTH);
 
@@ -103,6 +104,8 @@ impl JsonKind for MeshTimeout {
 
 impl TargetRefKind for MeshTimeout {
     type Conf = MeshTimeoutConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }
 
 fn check_matches(rule: &RuleItem<MeshTimeoutConf>, checker: &mut FieldChecker<'_>) {

@@ -161,6 +161,7 @@ fn validate_conf(path: &str, conf: &MeshTlsConf, top: TargetKind, violations: &m
 impl JsonKind for MeshTLS {
     type Spec = MeshTlsSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTLS", "meshtlses", &["mtls"], SyncFlags::BOTH);
 
@@ -183,6 +184,8 @@ impl JsonKind for MeshTLS {
 
 impl TargetRefKind for MeshTLS {
     type Conf = MeshTlsConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 }
 
 #[cfg(test)]

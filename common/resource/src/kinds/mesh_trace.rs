@@ -178,11 +178,14 @@ impl TraceSampling {
 
 impl TargetRefKind for MeshTrace {
     type Conf = TraceConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
 }
 
 impl JsonKind for MeshTrace {
     type Spec = TraceSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTrace", "meshtraces", &["mtr"], SyncFlags::BOTH);
 

@@ -146,6 +146,7 @@ pub(super) fn validate_matches(path: &str, matches: &[InboundMatch], violations:
 impl JsonKind for MeshTrafficPermission {
     type Spec = MeshTrafficPermissionSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshTrafficPermission",
         "meshtrafficpermissions",
@@ -203,6 +204,8 @@ impl JsonKind for MeshTrafficPermission {
 
 impl TargetRefKind for MeshTrafficPermission {
     type Conf = PermissionConf;
+
+    const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 }
 
 #[cfg(test)]

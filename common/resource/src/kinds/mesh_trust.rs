@@ -16,6 +16,7 @@ pub struct MeshTrust;
 impl JsonKind for MeshTrust {
     type Spec = MeshTrustSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = true;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTrust", "meshtrusts", &["mtrust"], SyncFlags::BOTH);
 

@@ -13,6 +13,7 @@ pub struct MeshZoneAddress;
 impl JsonKind for MeshZoneAddress {
     type Spec = MeshZoneAddressSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshZoneAddress",
         "meshzoneaddresses",

@@ -13,6 +13,7 @@ pub struct Workload;
 impl JsonKind for Workload {
     type Spec = WorkloadSpec;
 
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("Workload", "workloads", &["wl"], SyncFlags::ZONE_TO_GLOBAL);
 }
