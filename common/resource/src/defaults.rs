@@ -19,6 +19,7 @@ use crate::kinds::{CircuitBreaker, Mesh, Retry, Timeout, TrafficPermission, Traf
 use crate::labels::Labels;
 use crate::meta::{Resource, ResourceKey, Revision, label};
 use crate::tags::{ANY, SERVICE, Tags};
+use crate::targetref::PolicyRole;
 
 /// Timeouts used when no policy sets any. A lost handshake packet is retransmitted after one
 /// second, so two seconds are enough to connect and limit the delay caused by an unreachable host.
@@ -102,6 +103,10 @@ pub fn superseded_policies(
     (key, labels, spec): (&ResourceKey, &Labels, &[u8]),
     stored: Option<&Resource>,
 ) -> Vec<(ResourceKey, Bytes)> {
+    // The owner of one namespace must not change the traffic of others.
+    if PolicyRole::from_label(labels.get(label::POLICY_ROLE)) != PolicyRole::System {
+        return Vec::new();
+    }
     let kind = key.kind.as_str();
     let (route, permission) = (
         TrafficRoute::DESCRIPTOR.name,

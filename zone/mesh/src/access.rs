@@ -1,6 +1,6 @@
 //! The mesh-wide inputs of access control, which also affect proxies that no policy selects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{MeshFaultInjection, MeshIdentity, MeshTrafficPermission};
-use torii_resource::targetref::MatchedPolicies;
+use torii_resource::targetref::{MatchedPolicies, PolicyRole};
 use torii_resource::{CompactMap, Resource, ResourceKey};
 
 use crate::model::{PackedSidecar, ProxyId, SidecarProxy};
@@ -16,8 +16,10 @@ use crate::model::{PackedSidecar, ProxyId, SidecarProxy};
 /// The properties of a mesh that change the access rules of all its proxies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MeshAccess {
-    /// Whether the mesh has a MeshTrafficPermission.
+    /// Whether the mesh has a MeshTrafficPermission that is not confined to a namespace.
     pub has_permissions: bool,
+    /// The application namespaces that have a MeshTrafficPermission.
+    namespaces_with_permissions: BTreeSet<String>,
     /// Whether a MeshFaultInjection has `from` items.
     pub has_client_faults: bool,
     /// The MeshIdentities and MeshTrusts, which Torii does not implement. Each has the labels of
@@ -26,6 +28,13 @@ pub struct MeshAccess {
 }
 
 impl MeshAccess {
+    /// Returns whether a MeshTrafficPermission can reach the proxy, even if none selects it.
+    pub fn has_permissions_for(&self, proxy: &SidecarProxy) -> bool {
+        let namespace = proxy.identity.namespace();
+        self.has_permissions
+            || namespace.is_some_and(|name| self.namespaces_with_permissions.contains(name))
+    }
+
     /// Returns a MeshIdentity that selects the proxy.
     pub fn identity_of(&self, proxy: &SidecarProxy) -> Option<&ResourceKey> {
         let has_label = |(key, value): (&str, &str)| proxy.identity.labels.get(key) == Some(value);
@@ -45,7 +54,12 @@ impl MeshAccess {
 
     /// Updates what depends on the policies of the mesh.
     pub(crate) fn set_policies(&mut self, all: &MatchedPolicies) {
-        self.has_permissions = !all.of_kind::<MeshTrafficPermission>().is_empty();
+        let permissions = all.of_kind::<MeshTrafficPermission>().iter();
+        let (system, confined): (Vec<_>, Vec<_>) =
+            permissions.partition(|policy| policy.role == PolicyRole::System);
+        self.has_permissions = !system.is_empty();
+        let namespaces = confined.iter().filter_map(|it| it.identity.namespace());
+        self.namespaces_with_permissions = namespaces.map(str::to_owned).collect();
         let mut faults = all.of_kind::<MeshFaultInjection>().iter();
         self.has_client_faults = faults.any(|policy| !policy.from.is_empty());
     }

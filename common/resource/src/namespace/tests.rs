@@ -177,3 +177,16 @@ fn producer_has_only_items_for_its_namespace() {
         assert_eq!(acts_as_producer(kind, &spec), [expected; 2], "{spec}");
     }
 }
+
+#[test]
+fn only_system_permission_supersedes_default_permission() {
+    let spec = "{from: [{targetRef: {kind: Mesh}, default: {action: Allow}}]}";
+    for (namespace, count) in [("kuma-system", 1), ("shop", 0)] {
+        let policy = admitted("MeshTrafficPermission", namespace, spec).unwrap();
+        let written = (&policy.key, &policy.labels, &*policy.spec);
+        assert_eq!(
+            crate::defaults::superseded_policies(written, None).len(),
+            count
+        );
+    }
+}

@@ -787,6 +787,10 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: pay, port: 80},
             ),
             ("MeshTLS", "rules: [{default: {tlsVersion: {min: TLS13}}}]"),
             (
+                "MeshTrafficPermission",
+                "from: [{targetRef: {kind: Mesh}, default: {action: Deny}}]",
+            ),
+            (
                 "MeshTimeout",
                 "rules: [{default: {connectionTimeout: 77s}}]",
             ),

@@ -82,22 +82,15 @@ pub struct Authorizer<'a> {
 
 impl<'a> Authorizer<'a> {
     /// Creates the authorizer of a mesh with these TrafficPermissions.
-    ///
-    /// Kuma 2.14 creates no default permission. Torii's is therefore ignored once the mesh has a
-    /// MeshTrafficPermission, so that it does not open the services which that policy leaves closed.
-    /// The global control plane then deletes it too, but does not always see a zone's policies.
     pub fn new(
         mesh: &'a MeshSettings,
         access: &'a MeshAccess,
         permissions: impl Iterator<Item = &'a Policy<TrafficPermission>>,
     ) -> Self {
-        let is_ignored = |policy: &Policy<TrafficPermission>| {
-            access.has_permissions && defaults::is_default_permission(policy)
-        };
         Self {
             mesh,
             access,
-            permissions: permissions.filter(|policy| !is_ignored(policy)).collect(),
+            permissions: permissions.collect(),
         }
     }
 
@@ -128,12 +121,13 @@ impl<'a> Authorizer<'a> {
         if let Some(rules) = rules {
             return Authorization::Rules(rules);
         }
-        let permission = self.permission(tags);
+        let has_permissions = self.access.has_permissions_for(proxy);
+        let permission = self.permission(tags, has_permissions);
         // Kuma answers with 403 unless a TrafficPermission selects some inbound of the proxy.
-        let uses_current_api = self.access.has_permissions
+        let uses_current_api = has_permissions
             || !matched.is_empty()
             || self.mesh.services_mode() != ServicesMode::Disabled;
-        let has_permission = |tags: &&Tags| self.permission(tags).is_some();
+        let has_permission = |tags: &&Tags| self.permission(tags, has_permissions).is_some();
         if uses_current_api && !proxy.tag_sets().iter().any(has_permission) {
             return Authorization::Rules(AccessRules::default());
         }
@@ -160,7 +154,7 @@ impl<'a> Authorizer<'a> {
             };
         }
         if !self.access.has_permissions {
-            return Authorization::TrafficPermission(self.permission(tags));
+            return Authorization::TrafficPermission(self.permission(tags, false));
         }
         let matched = select_for_external(all, tags);
         let policies = matched.of_kind::<MeshTrafficPermission>();
@@ -182,7 +176,7 @@ impl<'a> Authorizer<'a> {
         }
         if !backends.is_used() {
             let has_services = self.mesh.services_mode() != ServicesMode::Disabled;
-            return Some(match (self.mesh.mtls(), self.permission(&tags)) {
+            return Some(match (self.mesh.mtls(), self.permission(&tags, false)) {
                 (None, _) => Authorization::Open,
                 (_, None) if has_services => Authorization::Rules(AccessRules::default()),
                 (_, permission) => Authorization::TrafficPermission(permission),
@@ -201,8 +195,20 @@ impl<'a> Authorizer<'a> {
         Some(self.inbound(&proxy, (tags, &matched), &mut Vec::new()))
     }
 
-    fn permission(&self, tags: &Tags) -> Option<&'a Policy<TrafficPermission>> {
-        policy::for_inbound(self.permissions.iter().copied(), tags)
+    /// Returns the TrafficPermission for an inbound with these tags.
+    ///
+    /// Kuma 2.14 creates no default permission. Torii's is therefore ignored where a
+    /// MeshTrafficPermission can apply, so that it does not open the services which that policy
+    /// leaves closed. The global control plane deletes it too, but does not always see a zone's
+    /// policies.
+    fn permission(
+        &self,
+        tags: &Tags,
+        ignore_default: bool,
+    ) -> Option<&'a Policy<TrafficPermission>> {
+        let all = self.permissions.iter().copied();
+        let all = all.filter(|policy| !(ignore_default && defaults::is_default_permission(policy)));
+        policy::for_inbound(all, tags)
     }
 }
 

@@ -50,8 +50,9 @@ pub(crate) fn for_sidecar<'a>(
     if inbound.workload.protocol.is_http() {
         rules.authorizes_requests = matches!(authorization, Authorization::Rules(_));
         // A filter chain that had the HTTP filter still reads the routes while it drains.
-        let may_have_filter =
-            rules.authorizes_requests || view.access.has_permissions || !matched.is_empty();
+        let may_have_filter = rules.authorizes_requests
+            || view.access.has_permissions_for(&view.proxy)
+            || !matched.is_empty();
         rules.access =
             may_have_filter.then(|| rbac::route_config(mesh, &authorization, permissive));
     }

@@ -143,6 +143,22 @@ fn only_unmodified_default_permission_is_ignored() {
 }
 
 #[test]
+fn permission_of_namespace_removes_default_only_there() {
+    let tenant = permission(&format!(
+        "targetRef: {{kind: Dataplane, name: other}}, {ALLOW_ALL}"
+    )) + "\nlabels: {kuma.io/policy-role: workload-owner, k8s.kuma.io/namespace: tenant}";
+    for (namespace, is_changed) in [("tenant", true), ("bank", false)] {
+        for protocol in ["tcp", "http"] {
+            let labels = format!("labels: {{k8s.kuma.io/namespace: {namespace}}}\nnetworking:");
+            let proxy = inbound(protocol).replace("networking:", &labels);
+            let before = listener(&[DEFAULT_PERMISSION, STRICT, &proxy]);
+            let after = listener(&[DEFAULT_PERMISSION, STRICT, &proxy, &tenant]);
+            assert_eq!(before != after, is_changed, "{namespace} {protocol}");
+        }
+    }
+}
+
+#[test]
 fn first_permission_of_mesh_invalidates_unselected_sidecars() {
     let resources = |text: &str| parse_resources(text).0;
     let other = permission(&format!(
