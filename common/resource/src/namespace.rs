@@ -1,16 +1,21 @@
 //! The labels that a resource gets from its Kubernetes namespace, including the role of a policy
 //! (targetref §1.3). The role confines a policy to the proxies that its namespace may configure.
+//! The selector of a service is confined to its namespace too.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize as _;
 
+use crate::json_kind::{self, JsonKind as _};
 use crate::kind::{KindEntry, Scope};
+use crate::kinds::mesh_multi_zone_service::MeshMultiZoneServiceSpec;
+use crate::kinds::mesh_service::MeshServiceSpec;
+use crate::kinds::{MeshMultiZoneService, MeshService};
 use crate::labels::{ENV_KUBERNETES, ORIGIN_GLOBAL};
 use crate::meta::{Resource, label};
+use crate::registry;
 use crate::targetref::{PolicyRole, TargetKind, TargetRef};
 use crate::violation::Violations;
-use crate::{json_kind, registry};
 
 /// Returns whether a resource is a producer policy, which applies in all zones. Checks the spec as
 /// well as the label, because the resource may come from a zone that did not validate it.
@@ -22,6 +27,37 @@ pub fn is_producer_policy(resource: &Resource) -> bool {
             kind.is_target_ref_policy()
                 && PolicyRole::of(resource, kind.json_schema(), &fields) == PolicyRole::Producer
         })
+}
+
+/// Returns the namespace of a resource that was written outside the control plane's namespace. Only
+/// such a resource has its namespace in its name.
+fn application_namespace(resource: &Resource) -> Option<String> {
+    let namespace = resource.label(label::NAMESPACE);
+    let namespace = namespace.filter(|_| resource.name_in_zone() != resource.display_name());
+    namespace.map(str::to_owned)
+}
+
+/// Decodes a MeshService. One in an application namespace selects only the Dataplanes there.
+///
+/// # Errors
+/// Returns the path of the first field that does not have the right type.
+pub fn decode_mesh_service(resource: &Resource) -> Result<MeshServiceSpec, Violations> {
+    let mut spec = MeshService::decode(&resource.spec)?;
+    spec.selector.namespace = application_namespace(resource);
+    Ok(spec)
+}
+
+/// Decodes a MeshMultiZoneService. One in an application namespace selects only the MeshServices of
+/// that namespace, in all zones.
+///
+/// # Errors
+/// Returns the path of the first field that does not have the right type.
+pub fn decode_multi_zone_service(
+    resource: &Resource,
+) -> Result<MeshMultiZoneServiceSpec, Violations> {
+    let mut spec = MeshMultiZoneService::decode(&resource.spec)?;
+    spec.selector.namespace = application_namespace(resource);
+    Ok(spec)
 }
 
 /// Sets the labels of a Kubernetes object `name` with a JSON spec. `namespace` is `None` for the

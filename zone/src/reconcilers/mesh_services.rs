@@ -19,6 +19,7 @@ use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{Dataplane, KubernetesService, Mesh, MeshService};
 use torii_resource::labels::{MANAGED_BY_GENERATOR, MANAGED_BY_KUBERNETES};
 use torii_resource::meta::label;
+use torii_resource::namespace::decode_mesh_service;
 use torii_resource::{Kind as _, Mode, Resource, ResourceKey};
 use torii_store::{Change, ResourceChange, View};
 
@@ -228,8 +229,7 @@ fn plan_service(
     let name = desired.display_name().to_owned();
     desired.labels.insert(label::DISPLAY_NAME, name);
     let parse = |spec: &[u8]| serde_json::from_slice::<Map<String, Value>>(spec).ok();
-    if let (Ok(spec), Some(mut fields)) = (MeshService::decode(&desired.spec), parse(&desired.spec))
-    {
+    if let (Ok(spec), Some(mut fields)) = (decode_mesh_service(&desired), parse(&desired.spec)) {
         sources.watch(&key.name, &spec).write_to(&mut fields);
         desired.spec = match stored {
             Some(stored) if parse(&stored.spec).as_ref() == Some(&fields) => stored.spec.clone(),

@@ -10,6 +10,7 @@ use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{Dataplane, Mesh, MeshMultiZoneService, MeshService};
 use torii_resource::labels::ORIGIN_GLOBAL;
 use torii_resource::meta::label;
+use torii_resource::namespace::{decode_mesh_service, decode_multi_zone_service};
 use torii_resource::service_state::{MeshServiceObservation, ServiceMember};
 use torii_resource::{Descriptor, Kind as _, Mode, Resource, ResourceKey};
 use torii_store::View;
@@ -140,7 +141,7 @@ impl<'a> ServiceStatuses<'a> {
         if service.label(label::ORIGIN) == Some(ORIGIN_GLOBAL) {
             return;
         }
-        let spec = MeshService::decode(&service.spec).unwrap_or_default();
+        let spec = decode_mesh_service(service).unwrap_or_default();
         let place = (&*service.key.mesh, service.label(label::ZONE));
         let candidates = self.members.iter().filter(|(other, _)| **other == place);
         let observed =
@@ -154,7 +155,7 @@ impl<'a> ServiceStatuses<'a> {
     }
 
     fn add_members(&self, service: &Resource, status: &mut Value) {
-        let spec = MeshMultiZoneService::decode(&service.spec).unwrap_or_default();
+        let spec = decode_multi_zone_service(service).unwrap_or_default();
         let mesh = &service.key.mesh;
         let members = self.view.list_in(MeshService::DESCRIPTOR.name, mesh);
         let members = members.filter(|member| spec.selector.selects(&member.labels));

@@ -69,12 +69,17 @@ pub struct MeshMultiZoneServiceSpec {
 pub struct MultiZoneSelector {
     /// The labels of the MeshServices. Must not be empty.
     pub mesh_service: ServiceLabelSelector,
+    /// The only namespace to select from. Set by [`crate::namespace::decode_multi_zone_service`].
+    #[serde(skip)]
+    pub namespace: Option<String>,
 }
 
 impl MultiZoneSelector {
     /// Returns whether a MeshService with these labels is selected.
     pub fn selects(&self, labels: &impl TagSet) -> bool {
-        !self.mesh_service.match_labels.is_empty() && self.mesh_service.matches(labels)
+        !self.mesh_service.match_labels.is_empty()
+            && self.mesh_service.matches(labels)
+            && super::mesh_service::is_in_namespace(labels, self.namespace.as_deref())
     }
 }
 

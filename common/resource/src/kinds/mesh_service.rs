@@ -104,6 +104,9 @@ pub struct MeshServiceSelector {
     /// Labels that the Dataplane must all have. An empty selector selects every Dataplane.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplane_labels: Option<ServiceLabelSelector>,
+    /// The only namespace to select from. Set by [`crate::namespace::decode_mesh_service`].
+    #[serde(skip)]
+    pub namespace: Option<String>,
 }
 
 impl MeshServiceSelector {
@@ -114,6 +117,9 @@ impl MeshServiceSelector {
         labels: &impl TagSet,
         inbounds: impl IntoIterator<Item = &'a T>,
     ) -> bool {
+        if !is_in_namespace(labels, self.namespace.as_deref()) {
+            return false;
+        }
         if let Some(reference) = &self.dataplane_ref {
             return reference.name == name;
         }
@@ -146,6 +152,11 @@ impl ServiceLabelSelector {
     pub fn matches(&self, labels: &impl TagSet) -> bool {
         contains(labels, &self.match_labels)
     }
+}
+
+/// Returns whether a resource with these labels is in `namespace`, or `true` if that is `None`.
+pub(super) fn is_in_namespace(labels: &impl TagSet, namespace: Option<&str>) -> bool {
+    namespace.is_none() || labels.tag(crate::meta::label::NAMESPACE) == namespace
 }
 
 /// Compares values exactly. Unlike in policy selectors, `*` is not a wildcard.

@@ -190,3 +190,41 @@ fn only_system_permission_supersedes_default_permission() {
         );
     }
 }
+
+#[test]
+fn service_selects_only_in_its_namespace() {
+    let labels = |namespace: Option<&'static str>| -> crate::CompactMap {
+        let namespace = namespace.map(|name| (label::NAMESPACE, name));
+        namespace.into_iter().chain([("app", "db")]).collect()
+    };
+    let members = [Some("shop"), Some("bank"), None].map(labels);
+    for (name, expected) in [("a.shop", [true, false, false]), ("a", [true; 3])] {
+        // torii-kube also labels the objects of the control plane's namespace.
+        let service = |selector: &str| Resource {
+            key: ResourceKey::new("MeshService", "default", name),
+            labels: [(label::DISPLAY_NAME, "a"), (label::NAMESPACE, "shop")]
+                .into_iter()
+                .collect(),
+            spec: format!(r#"{{"selector":{{{selector},"namespace":"bank"}}}}"#).into(),
+            created: Stamp::default(),
+            modified: Stamp::default(),
+        };
+        for selector in [
+            r#""dataplaneTags":{"app":"db"}"#,
+            r#""dataplaneRef":{"name":"db"}"#,
+            r#""dataplaneLabels":{}"#,
+        ] {
+            let spec = decode_mesh_service(&service(selector)).unwrap();
+            let selected = members
+                .each_ref()
+                .map(|it| spec.selector.selects("db", it, [it]));
+            assert_eq!(selected, expected, "{name} {selector}");
+        }
+        let multi_zone = service(r#""meshService":{"matchLabels":{"app":"db"}}"#);
+        let spec = decode_multi_zone_service(&multi_zone).unwrap();
+        assert_eq!(
+            members.each_ref().map(|it| spec.selector.selects(it)),
+            expected
+        );
+    }
+}

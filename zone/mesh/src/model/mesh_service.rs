@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::outbound::BackendRef as OutboundRef;
 use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::MeshExternalService;
 use torii_resource::kinds::mesh_external_service::{ExternalProtocol, MeshExternalServiceSpec};
 use torii_resource::kinds::mesh_multi_zone_service::MeshMultiZoneServiceSpec;
 use torii_resource::kinds::mesh_service::MeshServiceSpec;
-use torii_resource::kinds::{MeshExternalService, MeshMultiZoneService, MeshService};
 use torii_resource::meta::label;
+use torii_resource::namespace::{decode_mesh_service, decode_multi_zone_service};
 use torii_resource::targetref::{BackendRef, TargetKind, TargetRef};
 use torii_resource::{CompactMap, Resource, Violations};
 
@@ -111,13 +112,13 @@ impl IndexedMeshService {
                 )
             }
             TargetKind::MeshMultiZoneService => {
-                let spec = MeshMultiZoneService::decode(&resource.spec)?;
+                let spec = decode_multi_zone_service(resource)?;
                 let ports =
                     (spec.ports.iter()).map(|own| port(own.port, &own.name, &own.app_protocol));
                 (ports.collect(), ServiceDefinition::MultiZone(spec))
             }
             _ => {
-                let spec = MeshService::decode(&resource.spec)?;
+                let spec = decode_mesh_service(resource)?;
                 let ports =
                     (spec.ports.iter()).map(|own| port(own.port, &own.name, &own.app_protocol));
                 (ports.collect(), ServiceDefinition::Service(spec))

@@ -409,7 +409,8 @@ fn mode_and_reachable_backends_decide_target_of_cluster_ip() {
         let rendered = render(&[
             &mesh(&format!("meshServices: {{mode: {mode}}}")),
             &kubernetes,
-            &instance(1, tag, "Ready"),
+            &instance(1, tag, "Ready")
+                .replace("labels: {", "labels: {k8s.kuma.io/namespace: sales, "),
             &web(&format!(
                 "transparentProxying: {{redirectPortInbound: 15006, redirectPortOutbound: 15001, {reachable}}}"
             )),

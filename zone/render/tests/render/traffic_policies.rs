@@ -778,6 +778,17 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: pay, port: 80},
     }
 
     #[test]
+    fn mesh_service_has_no_endpoints_in_other_namespaces() {
+        let addresses = |documents: &[&str]| {
+            configuration(documents)["shop Endpoint default_app_tenant__msvc_80"].to_string()
+        };
+        assert!(addresses(&[]).contains("10.0.1.2"));
+        let foreign = "type: MeshService\nname: app.tenant\nlabels: {kuma.io/display-name: app, k8s.kuma.io/namespace: tenant}\n\
+            spec: {selector: {dataplaneTags: {kuma.io/service: pay_bank_svc_80}}, ports: [{port: 80, targetPort: 80, appProtocol: http}]}";
+        assert!(!addresses(&[foreign]).contains("10.0.1."));
+    }
+
+    #[test]
     fn inbound_and_proxy_policies_change_only_own_proxies() {
         let own = "to: [{targetRef: {kind: MeshService, name: app}}]";
         for (kind, rest) in [

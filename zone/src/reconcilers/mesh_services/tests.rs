@@ -189,7 +189,12 @@ async fn kubernetes_service_generates_mesh_service() {
     fixture
         .dataplane("pod-1", "shop_sales_svc_80", "port: 8080")
         .await;
-    assert_eq!(fixture.spec("shop.sales")["state"], "Available");
+    let state = || fixture.spec("shop.sales")["state"].clone();
+    assert_eq!(state(), "Unavailable", "the Dataplane is not in `sales`");
+    let pod = "{type: Dataplane, name: pod-1, labels: {k8s.kuma.io/namespace: sales}, networking: \
+               {address: 10.0.0.1, inbound: [{port: 8080, tags: {kuma.io/service: shop_sales_svc_80}}]}}";
+    fixture.write(pod).await;
+    assert_eq!(state(), "Available");
     let view = fixture.zone.store.view();
     let labels = [
         label::DISPLAY_NAME,
