@@ -16,6 +16,7 @@ runs:
       with:
         path: ~/.cache/torii-ci
         key: dependencies-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'common/workspace-hack/Cargo.toml', '.cargo/config.toml') }}
+        restore-keys: dependencies-${{ env.RUSTUP_TOOLCHAIN }}-
     # Programs installed by .ci/tool and chaos/kubernetes/install.
     - uses: actions/cache@v4
       with:
