@@ -25,13 +25,13 @@ BENCH := $(CARGO) bench
 TEST := .ci/test
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test verify fmt docs screenshot chaos bench dist fuzz envoy
+.PHONY: help build build-kube demo test verify verify-sources verify-code fmt docs screenshot chaos bench dist fuzz envoy
 
 define HELP
 make demo        run three global nodes, two zones and two gateways on this host
                  (CHECK=1: inject failures, verify that the gateways keep serving, and exit)
 make test        run the tests and list the skipped ones (ARGS='-p torii-mesh NAME' selects tests)
-make build       build target/debug/torii
+make build       build target/debug/torii; `make build-kube` also builds torii-kube
 make verify      check formatting, links, dependencies, lints and rustdoc; changes nothing
 make fmt         format the code
 make docs        regenerate docs/reference and build the book into target/book
@@ -64,7 +64,7 @@ make test-NAME   run a longer test suite:
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
   targetref      Kuma's recorded answers for the Mesh* policies, with real Envoys (CASES=dir, CASE=name)
   kubernetes     build the images and run the chart on real clusters (needs root, apt and micromamba;
-                 SCENARIOS='a b' selects scenarios, and SCENARIOS=main those of CI)
+                 SCENARIOS='a b' selects scenarios or groups, SCENARIOS=main those of CI; BIN_DIR=directory)
   gateway-api    run the conformance suite of Gateway API on a real cluster (needs root, apt, micromamba and Go;
                  TESTS='A B' selects tests; BIN_DIR=directory tests other binaries)
   gateway-api-scale
@@ -98,6 +98,9 @@ help:
 build:
 	$(BUILD)
 
+build-kube:
+	$(BUILD) -p torii-kube
+
 demo: build envoy
 	$(OUT)/debug/torii demo $(if $(CHECK),--check)
 
@@ -106,10 +109,15 @@ test: envoy
 	$(TEST) $(or $(ARGS),--workspace)
 	$(if $(ARGS),,$(CARGO) test --workspace --doc)
 
-verify:
+verify: verify-sources verify-code
+
+# The checks that compile nothing.
+verify-sources:
 	$(CARGO) fmt --all --check
 	.ci/tool lychee .
 	.ci/tool cargo deny check --allow duplicate licenses bans sources
+
+verify-code:
 	.ci/tool cargo hakari generate --diff
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace $(AS_TESTS) --lib --no-deps --document-private-items
@@ -206,10 +214,11 @@ test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/in
 SCENARIOS ?= $(SCENES)
 test-gateway-api-scale = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" \
 	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale
-test-kubernetes = $(BUILD) -p torii-kube && chaos/kubernetes/run $(OUT)/debug $(SCENARIOS)
+test-kubernetes = $(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/run $(or $(BIN_DIR),$(OUT)/debug) $(SCENARIOS)
+test-gateway-api-manifests = TORII_GATEWAY_API_SOURCE=$$(chaos/kubernetes/install-gateway-api source) \
+	$(CARGO) test -p torii-render --test conformance gateway_api::manifests -- --ignored
 # The report and the logs are in target/cluster/gateway-api.
-test-gateway-api = $(if $(BIN_DIR)$(TESTS),,TORII_GATEWAY_API_SOURCE=$$(chaos/kubernetes/install-gateway-api source) \
-	$(CARGO) test -p torii-render --test conformance gateway_api::manifests -- --ignored &&) \
+test-gateway-api = $(if $(BIN_DIR)$(TESTS),,$(test-gateway-api-manifests) &&) \
 	$(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/conformance/run $(or $(BIN_DIR),$(OUT)/debug) $(TESTS)
 
 # The limit is CPU time, so a busy host completes as many runs as an idle one. The first seed is

@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The Helm upgrade test installs the chart from an older commit first.
+          # The number of commits selects the long suites, and the Helm upgrade test starts from an older commit.
           fetch-depth: 0
       - uses: ./.github/actions/setup
       # Some tests need root to set up their networks.

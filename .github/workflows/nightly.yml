@@ -1,4 +1,4 @@
-# The suites that take too long for .ci/run, or whose result can change without a commit.
+# The suites are in .ci/nightly so that they can run anywhere. This workflow only gives each one a runner.
 name: Nightly
 on:
   schedule:
@@ -7,33 +7,23 @@ on:
 permissions:
   contents: read
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      suites: ${{ steps.list.outputs.suites }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: echo "suites=$(.ci/nightly --list)" >> "$GITHUB_OUTPUT"
   suite:
-    name: make ${{ matrix.target }}
+    name: ${{ matrix.suite }}
+    needs: list
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
-        target:
-          # The oldest supported Envoy.
-          - test-all ENVOY_VERSION=1.40.0
-          - test-advisories
-          - test-clients
-          - test-complexity
-          - test-conformance
-          - test-gateway-api
-          - test-kubernetes
-          - test-load
-          - test-openapi EXAMPLES=50
-          - test-security
-          - test-soak MINUTES=60
-          - test-status
-          - test-telemetry
-          - test-upgrade
-          - chaos MINUTES=30
-          - chaos-mutants
-          - chaos-overlap MINUTES=60
-          - chaos-system MINUTES=5
+        suite: ${{ fromJSON(needs.list.outputs.suites) }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -45,20 +35,14 @@ jobs:
           go-version: "1.26"
           cache: false
       - uses: ./.github/actions/setup
-      - run: sudo .ci/install iproute2 iptables libfaketime nftables nginx
-      - run: .ci/dependencies restore
       # Some tests need root to set up their networks.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 make ${{ matrix.target }}
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/nightly ${{ matrix.suite }}
       - uses: actions/upload-artifact@v4
-        if: ${{ failure() && matrix.target == 'test-kubernetes' || !cancelled() && matrix.target == 'test-gateway-api' }}
+        if: ${{ !cancelled() }}
         with:
-          name: ${{ matrix.target }}
-          path: target/cluster
-      - uses: actions/upload-artifact@v4
-        if: ${{ !cancelled() && (startsWith(matrix.target, 'test-soak') || startsWith(matrix.target, 'chaos-')) }}
-        with:
-          name: ${{ matrix.target }}
+          name: ${{ matrix.suite }}
           path: |
             target/chaos
+            target/cluster
             target/soak
           if-no-files-found: ignore

@@ -1,7 +1,7 @@
 //! Things that a test needs and a host may lack, such as Envoy or root.
 //!
 //! A test declares them with `#[ignore = "needs Envoy, root"]`, so that `cargo test` reports it as
-//! ignored. `make test` runs it if the host has all of them; `.ci/test` lists the valid names. The
+//! ignored. `make test` runs it if the host has all of them; `.ci/lib/host.py` has the names. The
 //! functions here panic if something is missing, so that a test cannot pass without running.
 
 use std::env;

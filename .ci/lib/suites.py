@@ -1,0 +1,99 @@
+"""The suites that are too long to run for every commit.
+
+`.ci/nightly` runs the full form of each. `.ci/run` has one slot, in which it runs the short forms of one turn.
+"""
+
+import dataclasses
+import subprocess
+from typing import Optional
+
+# What the short forms of one turn may take together, in seconds, on two cores.
+SLOT_SECONDS = 8 * 60
+CLUSTER = ("a cluster host",)
+FAULTS = ("root", "iptables", "libfaketime")
+# Naming the binary keeps `make` from using an Envoy on PATH.
+OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
+
+
+@dataclasses.dataclass(frozen=True)
+class Suite:
+    """A long suite.
+
+    `needs` has names from `host.PREREQUISITES`. `turn` names the suites that share the slot, and is None for a suite
+    that never runs there. `short` replaces `command` in the slot.
+    """
+
+    name: str
+    command: str
+    turn: Optional[str]
+    needs: tuple = ()
+    short: Optional[str] = None
+
+
+def scenarios(name, groups, needs=CLUSTER):
+    """Returns a suite of Kubernetes scenarios, which `chaos/kubernetes/run` selects by `groups`."""
+    return Suite(f"kubernetes-{name}", f"make test-kubernetes SCENARIOS='{groups}'", f"kubernetes-{name}", needs)
+
+
+SUITES = [
+    scenarios("faults", "faults"),
+    scenarios("gateways", "gateways"),
+    scenarios("ingress", "ingress", (*CLUSTER, "Go")),
+    scenarios("zones", "zones global", (*CLUSTER, "Go")),
+    scenarios("volumes", "install volumes"),
+    Suite("complexity", "make test-complexity", "routing"),
+    Suite("conformance", "make test-conformance", "routing"),
+    Suite("load", "make test-load", "routing"),
+    Suite("clients", "make test-clients", "routing", ("chromium", "nginx", "Go")),
+    Suite("security", "make test-security", "status"),
+    Suite("status", "make test-status", "status", short="make test-status TORII_STATUS_SCENARIOS=24"),
+    Suite("overlap", "make chaos-overlap MINUTES=60", "faults", FAULTS, short="make chaos-overlap MINUTES=1"),
+    Suite("mutants", "make chaos-mutants", "mutants"),
+    Suite("gateway-api-scale", "make test-gateway-api-scale", "gateway-api-scale", ("Kubernetes", "Go")),
+    Suite(
+        "oldest-envoy",
+        f"make test-all {OLDEST_ENVOY}",
+        "faults",
+        short=f"make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"",
+    ),
+    # `.ci/run` has the short forms of these for every commit.
+    Suite("openapi", "make test-openapi EXAMPLES=50", None),
+    Suite("system", "make chaos-system MINUTES=5", None, FAULTS),
+    Suite("simulation", "make chaos MINUTES=30", None),
+    # `make test-all` runs these tests too, on a host that has Kuma's programs.
+    Suite("kuma", "make test-kuma", None, ("Kuma", "root", "nftables", "iptables", "IPv6")),
+    # Its result can change without a commit, so it must not stop an unrelated one.
+    Suite("advisories", "make test-advisories", None, ("the RustSec database",)),
+    # Its warm-up alone is longer than the slot.
+    Suite("soak", "make test-soak MINUTES=60", None, ("root",)),
+    # Each of these first builds Torii in another way, which takes longer than the slot.
+    Suite("upgrade", "make test-upgrade", None),
+    Suite("dist", "make dist", None, ("dpkg",)),
+    Suite(
+        "fuzz",
+        'for file in chaos/fuzz/fuzz_targets/*.rs; do make fuzz TARGET="$(basename "$file" .rs)" || exit; done',
+        None,
+        ("cargo-fuzz",),
+    ),
+]
+TURNS = list(dict.fromkeys(suite.turn for suite in SUITES if suite.turn))
+
+
+def turn_of_commit():
+    """Returns the turn of the checked-out commit. Consecutive commits have consecutive turns."""
+    count = subprocess.check_output(["git", "rev-list", "--count", "HEAD"], text=True)
+    return TURNS[int(count) % len(TURNS)]
+
+
+def run_turn(steps, turn):
+    """Runs the short forms of a turn as `steps`."""
+    print(f"== the slot has the turn {turn}; `.ci/nightly --turn {turn}` repeats it", flush=True)
+    # A slow host may overrun the slot, but a suite that hangs fails.
+    results = [
+        steps.run(suite.short or suite.command, suite.needs, timeout=2 * SLOT_SECONDS)
+        for suite in SUITES
+        if suite.turn == turn
+    ]
+    seconds = sum(result.seconds for result in results)
+    if seconds > SLOT_SECONDS:
+        print(f"warning: the turn {turn} took {seconds:.0f} of {SLOT_SECONDS} s; split it in {__file__}", flush=True)
