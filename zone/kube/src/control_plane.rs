@@ -4,6 +4,7 @@ mod admin_socket;
 mod context;
 mod gateway_status;
 mod keys;
+pub(crate) mod mirror;
 mod trust_bundle;
 mod watch;
 

@@ -22,8 +22,8 @@ use torii_runtime::{Readiness, clock};
 use super::cache::ClusterCache;
 use super::forwarder::Forwarder;
 use super::key::{WatchedKey, WatchedKind};
-use super::mirror::{self, MirrorEvent, ResourceWriter};
 use super::object::SyncTarget;
+use super::owner::ResourceOwner;
 use super::references::items;
 use super::status::StatusReports;
 use super::watches::{self, ClusterEvent, STATUS_VERSION};
@@ -32,6 +32,7 @@ use crate::cluster::{
     ApiError, BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, patch_params,
 };
 use crate::control_plane::ControlPlaneClient;
+use crate::control_plane::mirror::{self, MirrorEvent};
 use crate::telemetry;
 
 /// Name of this controller in logs and metrics.
@@ -60,7 +61,7 @@ pub(crate) struct GatewayApiContext {
 
 enum ControllerEvent {
     Cluster(ClusterEvent),
-    Resources(MirrorEvent<ResourceWriter>),
+    Resources(MirrorEvent<ResourceOwner>),
     Sidecars(MirrorEvent<Vec<SocketAddr>>),
     Statuses(StatusEvent),
     Infrastructures(GatewayInfrastructures),
@@ -139,7 +140,7 @@ fn new_controller(context: GatewayApiContext) -> Controller {
     queue.spawn(mirror::follow(
         control_plane.clone(),
         WatchedKind::stored().map(WatchedKind::descriptor).collect(),
-        move |resource| ResourceWriter::of(resource, target, &cluster),
+        move |resource| ResourceOwner::of(resource, target, &cluster),
         queue.sink(ControllerEvent::Resources),
     ));
     queue.spawn(control_plane.watch_gateway_api_status(queue.sink(ControllerEvent::Statuses)));
@@ -246,7 +247,7 @@ impl Controller {
         }
     }
 
-    fn on_resources(&mut self, event: MirrorEvent<ResourceWriter>) {
+    fn on_resources(&mut self, event: MirrorEvent<ResourceOwner>) {
         if event.is_complete {
             self.cache.clear_global();
         }
@@ -256,14 +257,14 @@ impl Controller {
                 continue;
             };
             let key = kind.key_of_resource(&resource.name);
-            let is_own = writer == ResourceWriter::ThisCluster;
+            let is_own = writer == ResourceOwner::ThisCluster;
             if event.is_complete {
                 stored.extend(is_own.then_some(key));
             } else {
                 self.forwarder.on_changed(key, is_own, event.revision);
             }
             let references = match writer {
-                ResourceWriter::Global(references) => references,
+                ResourceOwner::Global(references) => references,
                 _ => Vec::new(),
             };
             self.cache.set_global(&resource, references);

@@ -8,8 +8,8 @@ use super::cache::ClusterCache;
 use super::features::SUPPORTED_FEATURES;
 use super::forwarder::ObjectRejection;
 use super::key::{WatchedKey, WatchedKind as Kind};
-use super::mirror::ResourceWriter;
 use super::object::{ApiObject, CachedObject, SyncTarget};
+use super::owner::ResourceOwner;
 use super::selection::ObjectLinks;
 use super::status::StatusReports;
 use super::watches::ClusterEvent;
@@ -160,7 +160,7 @@ fn global_route_selects_local_service_and_copy_is_not_forwarded() {
     let resource = yaml(
         "{ labels: { kuma.io/origin: global, k8s.kuma.io/namespace: b, torii.io/cluster: c }, spec: { rules: [{ backendRefs: [{ name: web }] }] } }",
     );
-    let ResourceWriter::Global(targets) = ResourceWriter::of(&resource, cache.target, "c") else {
+    let ResourceOwner::Global(targets) = ResourceOwner::of(&resource, cache.target, "c") else {
         panic!("the resource belongs to the global control plane");
     };
     cache.set_global(&ResourceKey::new("HTTPRoute", "", "r.b_global"), targets);

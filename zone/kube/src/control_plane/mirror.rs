@@ -1,63 +1,25 @@
-//! Follows resources in the control plane: those that this cluster wrote, those of the global
-//! control plane that need its objects, and its sidecars.
+//! Lists resources in the control plane, and then follows their changes.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde_json::Value;
-use torii_resource::labels::ORIGIN_GLOBAL;
-use torii_resource::meta::label;
 use torii_resource::{Descriptor, ResourceKey};
 use torii_runtime::Backoff;
 
-use super::key::WatchedKey;
-use super::object::SyncTarget;
-use super::references;
-use crate::control_plane::{ControlPlaneClient, ControlPlaneError};
-use crate::resource_sync::CLUSTER_LABEL;
+use super::{ControlPlaneClient, ControlPlaneError};
 
 /// Resources in the control plane, each reduced to a `T`. A deleted one has the default.
 #[derive(Debug)]
-pub(super) struct MirrorEvent<T> {
+pub(crate) struct MirrorEvent<T> {
     /// Whether these are all resources, and replace what was known.
-    pub(super) is_complete: bool,
-    pub(super) revision: u64,
-    pub(super) resources: Vec<(ResourceKey, T)>,
-}
-
-/// Who wrote a Gateway API resource.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum ResourceWriter {
-    /// A controller for this cluster.
-    ThisCluster,
-    /// The global control plane, seen from a zone. Holds the objects that the resource uses.
-    Global(Vec<WatchedKey>),
-    /// Another client, or nobody.
-    #[default]
-    Other,
-}
-
-impl ResourceWriter {
-    /// Reads a resource in Universal format. `cluster` is the ID of this cluster.
-    pub(super) fn of(resource: &Value, target: SyncTarget, cluster: &str) -> Self {
-        let labels = &resource["labels"];
-        if target == SyncTarget::Zone && labels[label::ORIGIN] == ORIGIN_GLOBAL {
-            let name = labels[label::DISPLAY_NAME].as_str();
-            let name = name.or_else(|| resource["name"].as_str());
-            let suffix = name.and_then(|name| Some(name.rsplit_once('.')?.1));
-            let namespace = labels[label::NAMESPACE].as_str().or(suffix);
-            let namespace = namespace.unwrap_or("default");
-            Self::Global(references::targets(namespace, &resource["spec"]))
-        } else if labels[CLUSTER_LABEL] == cluster {
-            Self::ThisCluster
-        } else {
-            Self::Other
-        }
-    }
+    pub(crate) is_complete: bool,
+    pub(crate) revision: u64,
+    pub(crate) resources: Vec<(ResourceKey, T)>,
 }
 
 /// Passes all resources of `kinds` to `sink`, and then their changes, until it returns `false`.
-pub(super) async fn follow<T: Default>(
+pub(crate) async fn follow<T: Default>(
     control_plane: ControlPlaneClient,
     kinds: Vec<&'static Descriptor>,
     reduce: impl Fn(&Value) -> T,
