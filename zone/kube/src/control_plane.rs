@@ -6,7 +6,6 @@ mod gateway_status;
 mod keys;
 pub(crate) mod mirror;
 mod trust_bundle;
-mod watch;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -43,6 +42,12 @@ impl ControlPlaneError {
             }
             _ => None,
         }
+    }
+
+    /// Returns `true` if the error does not depend on the request: the control plane did not
+    /// respond, does not accept the token, is overloaded or has no leader.
+    pub(crate) fn is_unavailable(&self) -> bool {
+        matches!(self.0.status(), None | Some(401 | 408 | 429 | 502..=504))
     }
 
     /// Returns `true` if the control plane rejected the token (401).
@@ -97,16 +102,10 @@ impl ControlPlaneClient {
         kind: &Descriptor,
         key: &ResourceKey,
     ) -> Result<(), ControlPlaneError> {
-        found(self.rest.delete(kind, &key.mesh, &key.name).await).map(drop)
-    }
-
-    /// Gets a resource, or `None` if it does not exist.
-    pub(crate) async fn get(
-        &self,
-        kind: &Descriptor,
-        key: &ResourceKey,
-    ) -> Result<Option<Value>, ControlPlaneError> {
-        found(self.rest.get(kind, &key.mesh, &key.name).await)
+        match self.rest.delete(kind, &key.mesh, &key.name).await {
+            Err(error) if error.status() != Some(404) => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Changes a resource that belongs to no mesh. Fails if another writer changes or deletes it
@@ -252,14 +251,6 @@ impl ControlPlaneClient {
 fn target(url: &str, ca: &[u8], token: &str) -> Result<ControlPlaneTarget, String> {
     let target = ControlPlaneTarget::from_url(url, &String::from_utf8_lossy(ca), token);
     target.map_err(|error| format!("invalid control plane settings: {error}"))
-}
-
-/// Converts a 404 response to `None`.
-fn found<T>(result: Result<T, ClientError>) -> Result<Option<T>, ControlPlaneError> {
-    match result {
-        Err(error) if error.status() == Some(404) => Ok(None),
-        result => Ok(Some(result?)),
-    }
 }
 
 fn go_duration(duration: Duration) -> String {

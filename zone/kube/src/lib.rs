@@ -31,6 +31,7 @@ mod run;
 mod start;
 mod telemetry;
 mod webhook;
+mod writer;
 
 pub use start::{command, main};
 pub use telemetry::describe_metrics;

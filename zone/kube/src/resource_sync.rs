@@ -16,4 +16,4 @@ mod tls_secrets;
 use controller::api_resource;
 pub(crate) use controller::{CONTROLLER, ResourceSyncContext, kinds, start, target_mode};
 pub(crate) use convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
-pub(crate) use state::{ApplyResult, SyncState};
+pub(crate) use state::{ApplyResult, StoredResource, SyncState};

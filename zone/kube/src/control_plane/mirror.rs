@@ -18,6 +18,21 @@ pub(crate) struct MirrorEvent<T> {
     pub(crate) resources: Vec<(ResourceKey, T)>,
 }
 
+impl<T> MirrorEvent<T> {
+    /// Converts each resource.
+    pub(crate) fn map<U>(self, mut convert: impl FnMut(&ResourceKey, T) -> U) -> MirrorEvent<U> {
+        let resources = self.resources.into_iter().map(|(key, resource)| {
+            let converted = convert(&key, resource);
+            (key, converted)
+        });
+        MirrorEvent {
+            is_complete: self.is_complete,
+            revision: self.revision,
+            resources: resources.collect(),
+        }
+    }
+}
+
 /// Passes all resources of `kinds` to `sink`, and then their changes, until it returns `false`.
 pub(crate) async fn follow<T: Default>(
     control_plane: ControlPlaneClient,
@@ -39,7 +54,9 @@ pub(crate) async fn follow<T: Default>(
                 result => result.map(|event| MirrorEvent {
                     is_complete: false,
                     revision: event.revision.0,
-                    resources: (event.changes.iter())
+                    resources: event
+                        .changes
+                        .iter()
                         .map(|change| {
                             let key = ResourceKey::new(&change.r#type, &change.mesh, &change.name);
                             (

@@ -20,7 +20,7 @@ use torii_resource::kinds::Dataplane;
 use torii_runtime::{Readiness, clock};
 
 use super::cache::ClusterCache;
-use super::forwarder::Forwarder;
+use super::forwarder::{self, Rejections};
 use super::key::{WatchedKey, WatchedKind};
 use super::object::SyncTarget;
 use super::owner::ResourceOwner;
@@ -34,6 +34,7 @@ use crate::cluster::{
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
 use crate::telemetry;
+use crate::writer::{ControlPlaneWriter, FlushReport, ResourceObservation};
 
 /// Name of this controller in logs and metrics.
 pub(crate) const CONTROLLER: &str = "gateway-api";
@@ -82,7 +83,8 @@ struct Controller {
     awaited: BTreeSet<InitialList>,
     watches_core_kinds: bool,
     cache: ClusterCache,
-    forwarder: Forwarder,
+    writer: ControlPlaneWriter,
+    rejections: Rejections,
     reports: StatusReports,
     /// Objects whose status is checked as soon as fewer writes are in flight.
     due_statuses: BTreeSet<WatchedKey>,
@@ -95,31 +97,21 @@ pub(crate) fn start(context: GatewayApiContext) -> impl Future<Output = ()> + Se
 }
 
 /// Makes the control plane's resources match the cluster's objects once, and writes no status.
-/// Retries until that is done. Returns `false` if a watch task fails.
+/// Retries until only what the control plane rejects is left. Returns `false` if a watch task fails.
 pub(crate) async fn forward_once(context: GatewayApiContext) -> bool {
     let mut controller = new_controller(context);
     loop {
-        let Controller {
-            queue,
-            forwarder,
-            awaited,
-            ..
-        } = &mut controller;
-        let deadline = forwarder.deadline().filter(|_| awaited.is_empty());
-        let Some(batch) = queue.next(deadline).await else {
+        let deadline = controller.deadline();
+        let Some(batch) = controller.queue.next(deadline).await else {
             return false;
         };
-        (batch.events.into_iter()).for_each(|event| controller.handle(event));
+        for event in batch.events {
+            controller.handle(event);
+        }
         if controller.select() {
-            let Controller {
-                cache,
-                forwarder,
-                context,
-                ..
-            } = &mut controller;
-            forwarder.enqueue(cache.take_changes().resources);
-            forwarder.flush(cache, context).await;
-            if forwarder.deadline().is_none() {
+            let changes = controller.cache.take_changes();
+            controller.forward(&changes.resources).await;
+            if controller.writer.is_settled() {
                 return true;
             }
         }
@@ -155,7 +147,8 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         awaited: lists.chain([InitialList::Resources]).collect(),
         watches_core_kinds: false,
         cache: ClusterCache::new(target),
-        forwarder: Forwarder::default(),
+        writer: ControlPlaneWriter::new(WatchedKind::write_order()),
+        rejections: Rejections::default(),
         reports: StatusReports::default(),
         due_statuses: BTreeSet::new(),
         status_writes: JoinSet::new(),
@@ -195,8 +188,11 @@ impl Controller {
     fn deadline(&self) -> Option<Instant> {
         let can_write_status =
             !self.due_statuses.is_empty() && self.status_writes.len() < MAX_CONCURRENT_WRITES;
-        let deadline = can_write_status.then(Instant::now);
-        (deadline.or_else(|| self.forwarder.deadline())).filter(|_| self.awaited.is_empty())
+        let now = Instant::now();
+        can_write_status
+            .then_some(now)
+            .or_else(|| self.writer.deadline(now))
+            .filter(|_| self.awaited.is_empty())
     }
 
     /// Starts the watches that a cluster without Torii Gateways does not need.
@@ -249,45 +245,53 @@ impl Controller {
 
     fn on_resources(&mut self, event: MirrorEvent<ResourceOwner>) {
         if event.is_complete {
+            self.awaited.remove(&InitialList::Resources);
             self.cache.clear_global();
         }
-        let mut stored = Vec::new();
-        for (resource, writer) in event.resources {
-            let Some(kind) = WatchedKind::from_resource_type(resource.kind.as_str()) else {
-                continue;
-            };
-            let key = kind.key_of_resource(&resource.name);
-            let is_own = writer == ResourceOwner::ThisCluster;
-            if event.is_complete {
-                stored.extend(is_own.then_some(key));
-            } else {
-                self.forwarder.on_changed(key, is_own, event.revision);
-            }
-            let references = match writer {
+        let observed = event.map(|resource, owner| {
+            let is_own = owner == ResourceOwner::ThisCluster;
+            let references = match owner {
                 ResourceOwner::Global(references) => references,
                 _ => Vec::new(),
             };
-            self.cache.set_global(&resource, references);
-        }
-        if event.is_complete {
-            self.awaited.remove(&InitialList::Resources);
-            self.forwarder.on_listed(stored);
-            (self.forwarder).enqueue(self.cache.selection().iter().cloned());
-        }
+            self.cache.set_global(resource, references);
+            ResourceObservation {
+                is_own,
+                is_current: false,
+            }
+        });
+        self.writer.observe(observed, Instant::now());
     }
 
     async fn reconcile(&mut self) {
         let (started, changes) = (Instant::now(), self.cache.take_changes());
-        let has_changes = !changes.resources.is_empty();
         self.publish_definitions(&changes.definitions);
-        self.forwarder.enqueue(changes.resources);
-        let succeeded = self.forwarder.flush(&self.cache, &self.context).await;
-        if has_changes || !succeeded {
-            telemetry::record_reconcile(CONTROLLER, succeeded, started.elapsed());
+        let report = self.forward(&changes.resources).await;
+        if !changes.resources.is_empty() || report.has_failed {
+            telemetry::record_reconcile(CONTROLLER, !report.has_failed, started.elapsed());
         }
-        let verdicts = self.forwarder.take_verdicts();
+        let verdicts = self
+            .rejections
+            .update(&changes.resources, report, &self.cache);
         self.schedule_statuses(changes.statuses.into_iter().chain(verdicts));
         self.start_status_writes();
+    }
+
+    /// Writes or deletes the resources of the `changed` objects, and all others that are due.
+    async fn forward(&mut self, changed: &BTreeSet<WatchedKey>) -> FlushReport {
+        for resource in changed.iter().filter_map(WatchedKey::resource) {
+            self.writer.enqueue(resource);
+        }
+        let (cache, context) = (&self.cache, &self.context);
+        self.writer
+            .flush(
+                &context.control_plane,
+                |resource| forwarder::desired_state(resource, cache),
+                |resource| {
+                    forwarder::read_document(resource, cache, &context.client, &context.cluster)
+                },
+            )
+            .await
     }
 
     fn publish_definitions(&self, gateways: &BTreeSet<WatchedKey>) {
@@ -333,8 +337,11 @@ impl Controller {
             else {
                 return;
             };
-            let rejection = self.forwarder.rejection(&key);
-            if let Some(patch) = (self.reports).patch(&key, &self.cache, rejection, clock::now()) {
+            let rejection = self.rejections.get(&key);
+            if let Some(patch) = self
+                .reports
+                .patch(&key, &self.cache, rejection, clock::now())
+            {
                 let client = self.context.client.clone();
                 self.status_writes.spawn(async move {
                     let result = write_status(client, &key, patch).await;
@@ -362,6 +369,7 @@ async fn write_status(client: Client, key: &WatchedKey, patch: Value) -> Result<
         "" => Api::all_with(client, &resource),
         namespace => Api::namespaced_with(client, namespace, &resource),
     };
-    (api.patch_status(&key.name, &patch_params(), &Patch::Merge(patch))).await?;
+    api.patch_status(&key.name, &patch_params(), &Patch::Merge(patch))
+        .await?;
     Ok(())
 }

@@ -1,11 +1,12 @@
 //! The kinds that the controller watches, and the identity of their objects.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 use kube::core::{ApiResource, GroupVersionKind};
 use torii_resource::gateway_api::{self as api, GROUP};
-use torii_resource::{Descriptor, JsonKind as _};
+use torii_resource::{Descriptor, JsonKind as _, ResourceKey};
 
 /// A watched kind. Only earlier kinds can cause an object to be forwarded, so writing in reverse
 /// order stores every object after those that it depends on.
@@ -55,6 +56,14 @@ impl WatchedKind {
             Self::ConfigMap,
         ];
         Self::API.into_iter().chain(core)
+    }
+
+    /// Returns the kinds of those resources, each after the kinds that it depends on. Otherwise a
+    /// route could precede its Services and fail, or a Service could precede its BackendTLSPolicy
+    /// and get plaintext, for a moment.
+    pub(super) fn write_order() -> Vec<&'static Descriptor> {
+        let kinds: BTreeSet<_> = Self::stored().collect();
+        kinds.into_iter().rev().map(Self::descriptor).collect()
     }
 
     /// Returns the kind whose resources have this type.
@@ -131,6 +140,18 @@ impl WatchedKey {
     /// Returns the key that sorts before all others.
     pub(super) fn first() -> Self {
         WatchedKind::GlobalResource.key("", "")
+    }
+
+    /// Returns the key of the object that a resource is made from, or `None` for other kinds.
+    pub(super) fn from_resource(resource: &ResourceKey) -> Option<Self> {
+        let kind = WatchedKind::from_resource_type(resource.kind.as_str())?;
+        Some(kind.key_of_resource(&resource.name))
+    }
+
+    /// Returns the key of the object's resource, or `None` if its kind has none.
+    pub(super) fn resource(&self) -> Option<ResourceKey> {
+        let is_stored = WatchedKind::stored().any(|kind| kind == self.kind);
+        is_stored.then(|| ResourceKey::new(self.kind.resource_type(), "", &self.resource_name()))
     }
 
     /// Returns the name of the object's resource.

@@ -50,6 +50,7 @@ impl Selection {
         last.is_some_and(|key| key.kind > WatchedKind::GatewayClass)
     }
 
+    #[cfg(test)]
     pub(super) fn iter(&self) -> impl Iterator<Item = &WatchedKey> {
         self.selected.iter()
     }

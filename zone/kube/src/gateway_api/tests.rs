@@ -1,12 +1,13 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use torii_api_types::gateway_api::{StatusChange, StatusEvent};
-use torii_resource::ResourceKey;
+use torii_client::ProblemDetails;
 use torii_resource::gateway_api::CONTROLLER;
+use torii_resource::{Outcome, ResourceKey};
 
 use super::cache::ClusterCache;
 use super::features::SUPPORTED_FEATURES;
-use super::forwarder::ObjectRejection;
+use super::forwarder::{ObjectRejection, Rejections, desired_state};
 use super::key::{WatchedKey, WatchedKind as Kind};
 use super::object::{ApiObject, CachedObject, SyncTarget};
 use super::owner::ResourceOwner;
@@ -14,6 +15,7 @@ use super::selection::ObjectLinks;
 use super::status::StatusReports;
 use super::watches::ClusterEvent;
 use super::{GatewayInfrastructure, InfrastructureProblem};
+use crate::writer::{DesiredState, FlushReport, WriteReceipt};
 
 fn yaml<T: serde::de::DeserializeOwned>(text: &str) -> T {
     serde_json::from_value(serde_saphyr::from_str(text).unwrap()).unwrap()
@@ -187,6 +189,68 @@ fn second_list_removes_missing_objects_only_when_it_ends() {
     cache.apply(ClusterEvent::ListEnded(Kind::Gateway));
     cache.select();
     assert!(!cache.is_forwarded(&edge) && cache.take_changes().resources.contains(&edge));
+}
+
+#[test]
+fn kinds_are_written_after_those_that_they_use() {
+    let order = Kind::write_order();
+    let chain = [
+        Kind::ConfigMap,
+        Kind::BackendTlsPolicy,
+        Kind::Service,
+        Kind::HttpRoute,
+        Kind::Gateway,
+    ];
+    let position = |kind: Kind| order.iter().position(|other| *other == kind.descriptor());
+    assert!(chain.map(|kind| position(kind).unwrap()).is_sorted());
+    for kind in Kind::stored() {
+        let key = kind.key_of_resource("a.b.shop");
+        assert_eq!(
+            WatchedKey::from_resource(&key.resource().unwrap()),
+            Some(key)
+        );
+    }
+    assert_eq!(key(Kind::EndpointSlice, "a/web").resource(), None);
+}
+
+#[test]
+fn rejection_affects_status_only_when_it_changes() {
+    let (mut cache, edge) = (cluster(SyncTarget::Zone), key(Kind::Gateway, "a/edge"));
+    let (mut rejections, resource) = (Rejections::default(), edge.resource().unwrap());
+    let report = |result| FlushReport {
+        results: vec![(resource.clone(), result)],
+        has_failed: false,
+    };
+    let rejected = Err(ProblemDetails::default());
+    let stored = Ok(WriteReceipt {
+        revision: 1,
+        outcome: Outcome::Created,
+    });
+    for (result, affected) in [
+        (&stored, 0),
+        (&rejected, 1),
+        (&rejected, 0),
+        (&stored, 1),
+        (&rejected, 1),
+    ] {
+        let keys = rejections.update(&[].into(), report(result.clone()), &cache);
+        assert_eq!(keys.len(), affected);
+        assert_eq!(rejections.get(&edge).is_some(), result.is_err());
+    }
+    assert_eq!(desired_state(&resource, &cache), DesiredState::Present);
+    put(
+        &mut cache,
+        Kind::Gateway,
+        "a/edge",
+        "gatewayClassName: other",
+    );
+    rejections.update(
+        &cache.take_changes().resources,
+        FlushReport::default(),
+        &cache,
+    );
+    assert_eq!(desired_state(&resource, &cache), DesiredState::Absent);
+    assert_eq!(rejections.get(&edge), None);
 }
 
 #[test]

@@ -2,15 +2,15 @@
 //! to affected objects.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher::Event;
 use kube::{Resource, ResourceExt as _};
 use serde_json::Value;
+use torii_resource::ResourceKey;
 use torii_resource::kinds::Dataplane;
-use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use super::bypass::bypass_warning;
 use super::dataplane::{PodRole, convert_pod};
@@ -53,7 +53,7 @@ pub(super) struct AffectedObjects {
     pub(super) services: BTreeSet<NamespacedName>,
     /// Resources of self-registered proxies whose pods are gone. The zone cannot distinguish these
     /// from disconnected proxies.
-    pub(super) orphaned: BTreeMap<ResourceKey, &'static Descriptor>,
+    pub(super) orphaned: BTreeSet<ResourceKey>,
 }
 
 /// Applies an event and returns the changes to the fields that `K` keeps.
@@ -86,14 +86,13 @@ impl PodCache {
         &self,
         pod: &SlimPod,
         (namespace, name): &NamespacedName,
-    ) -> Option<(ResourceKey, &'static Descriptor)> {
+    ) -> Option<ResourceKey> {
         let Some(kind) = pod.zone_proxy_kind() else {
             let name = format!("{name}.{namespace}");
-            let key = ResourceKey::of::<Dataplane>(&self.mesh(pod), &name);
-            return Some((key, &Dataplane::DESCRIPTOR));
+            return Some(ResourceKey::of::<Dataplane>(&self.mesh(pod), &name));
         };
         let key = ResourceKey::new(kind.name, "", name);
-        (*namespace == self.system_namespace).then_some((key, kind))
+        (*namespace == self.system_namespace).then_some(key)
     }
 
     pub(super) fn update(&mut self, event: CacheEvent) -> AffectedObjects {

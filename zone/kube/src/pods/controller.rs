@@ -10,7 +10,6 @@ use kube::core::{ObjectMeta, PartialObjectMetaExt as _};
 use kube::{Api, Client, Resource as _};
 use serde_json::Value;
 use tokio::time::Instant;
-use torii_api_types::watch::WatchEvent;
 use torii_resource::kinds::{Dataplane, KubernetesService, Mesh};
 use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::Readiness;
@@ -26,10 +25,11 @@ use crate::cluster::{
     ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespaceCache, NamespacedName, patch_params,
     watch, watch_config,
 };
+use crate::control_plane::mirror::{self, MirrorEvent};
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
 use crate::events::EventRecorder;
 use crate::mesh_ca::{CA_UNAVAILABLE, CaErrorsByMesh, poll_ca_errors};
-use crate::resource_sync::{ApplyResult, ClusterOrigin, SyncState};
+use crate::resource_sync::{ApplyResult, ClusterOrigin, StoredResource, SyncState};
 use crate::telemetry;
 
 /// Name of this controller in logs and metrics.
@@ -58,7 +58,7 @@ pub(crate) struct PodContext {
 
 enum ControllerEvent {
     Cluster(CacheEvent),
-    ControlPlane(WatchEvent),
+    ControlPlane(MirrorEvent<StoredResource>),
     Keys(ProxyKeys),
     CaErrors(CaErrorsByMesh),
 }
@@ -79,7 +79,11 @@ pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
         slices.map(Box::new).map(CacheEvent::Slice).boxed(),
         pods.map(Box::new).map(CacheEvent::Pod).boxed(),
         services.map(Box::new).map(CacheEvent::Service).boxed(),
-        (context.namespaces.changes().map(CacheEvent::Namespace)).boxed(),
+        context
+            .namespaces
+            .changes()
+            .map(CacheEvent::Namespace)
+            .boxed(),
     ] {
         queue.add_stream(events.map(ControllerEvent::Cluster));
     }
@@ -87,14 +91,18 @@ pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
     queue.spawn(context.zone.clone().watch_keys(sink));
     let sink = queue.sink(ControllerEvent::CaErrors);
     queue.spawn(poll_ca_errors(context.zone.clone(), sink));
-    // Watch Meshes too, so that pods waiting for their mesh are retried.
-    const KINDS: &[&str] = &[
-        Dataplane::DESCRIPTOR.name,
-        KubernetesService::DESCRIPTOR.name,
-        Mesh::DESCRIPTOR.name,
-    ];
-    let sink = queue.sink(ControllerEvent::ControlPlane);
-    queue.spawn(context.zone.clone().watch(KINDS, sink));
+    let cluster = context.origin.pod_label_value();
+    queue.spawn(mirror::follow(
+        context.zone.clone(),
+        // Follow Meshes too, so that pods waiting for their mesh are retried.
+        vec![
+            &Dataplane::DESCRIPTOR,
+            &KubernetesService::DESCRIPTOR,
+            &Mesh::DESCRIPTOR,
+        ],
+        move |resource| StoredResource::new(resource, &cluster),
+        queue.sink(ControllerEvent::ControlPlane),
+    ));
     run(context, queue)
 }
 
@@ -156,9 +164,11 @@ impl PodController {
             // sync controller.
             cluster: context.origin.pod_label_value(),
         };
+        let mut kinds = SELF_REGISTERED_KINDS.to_vec();
+        kinds.push(&KubernetesService::DESCRIPTOR);
         Self {
             cache: PodCache::new(&context.origin.namespace, context.namespaces.clone()),
-            sync: SyncState::new(origin),
+            sync: SyncState::new(origin, &kinds),
             synced: false,
             startup_gc_done: false,
             problems: BTreeMap::new(),
@@ -181,12 +191,12 @@ impl PodController {
             services,
             orphaned,
         } = match event {
-            ControllerEvent::ControlPlane(changes) => {
-                let mut changed = changes.changes.iter();
-                if changed.any(|change| change.r#type == Mesh::DESCRIPTOR.name) {
+            ControllerEvent::ControlPlane(event) => {
+                let mut changed = event.resources.iter();
+                if changed.any(|(key, _)| key.kind.as_str() == Mesh::DESCRIPTOR.name) {
                     self.tokens.retry_failed();
                 }
-                return self.sync.on_control_plane_changes(&changes);
+                return self.sync.on_control_plane_event(event);
             }
             ControllerEvent::Keys(keys) => {
                 return self.tokens.update_keys(keys, self.cache.pod_ids());
@@ -194,8 +204,8 @@ impl PodController {
             ControllerEvent::CaErrors(errors) => return self.report_ca_errors(&errors),
             ControllerEvent::Cluster(cache_event) => self.cache.update(cache_event),
         };
-        for (key, kind) in orphaned {
-            self.sync.schedule_delete(kind, key);
+        for key in orphaned {
+            self.sync.schedule_delete(key);
         }
         for id in &services {
             if !self.cache.missing_annotations(id).is_empty() {
@@ -240,7 +250,8 @@ impl PodController {
             let is_in_mesh = !pod.is_not_running() && pod.zone_proxy_kind().is_none();
             if is_in_mesh && let Some(message) = errors.get(&self.cache.mesh(&pod)) {
                 if !reported.contains(&pod.metadata.uid) {
-                    (self.events).record(&pod.object_ref(&()), true, CA_UNAVAILABLE, message);
+                    self.events
+                        .record(&pod.object_ref(&()), true, CA_UNAVAILABLE, message);
                 }
                 self.without_ca.insert(pod.metadata.uid.clone());
             }
@@ -254,7 +265,8 @@ impl PodController {
             && let Some(warning) = self.cache.bypass_warning(&pod)
         {
             if reported.as_ref() != Some(&warning) {
-                (self.events).record(&pod.object_ref(&()), true, "MeshBypassed", &warning);
+                self.events
+                    .record(&pod.object_ref(&()), true, "MeshBypassed", &warning);
             }
             self.bypasses.insert(id.clone(), warning);
         }
@@ -265,7 +277,7 @@ impl PodController {
         let Some((pod, role)) = self.cache.role(id) else {
             self.tokens.forget(id);
             if self.problems.remove(id).is_some() {
-                self.sync.schedule_gc(&Dataplane::DESCRIPTOR);
+                self.sync.recheck_orphans();
             }
             return DataplaneAction::Delete;
         };
@@ -281,15 +293,15 @@ impl PodController {
         };
         match problem {
             None => {
-                let had_problem = self.problems.remove(id).is_some();
-                if had_problem && matches!(action, DataplaneAction::Delete) {
-                    self.sync.schedule_gc(&Dataplane::DESCRIPTOR);
+                if self.problems.remove(id).is_some() {
+                    self.sync.recheck_orphans();
                 }
             }
             Some(problem) => {
                 if self.problems.get(id) != Some(&problem) {
                     let object = pod.object_ref(&());
-                    (self.events).record(&object, true, "FailedToGenerateKumaDataplane", &problem);
+                    self.events
+                        .record(&object, true, "FailedToGenerateKumaDataplane", &problem);
                     self.problems.insert(id.clone(), problem);
                 }
             }
@@ -302,20 +314,19 @@ impl PodController {
         if !self.synced {
             return true;
         }
-        let problems = &self.problems;
-        let retain = |key: &ResourceKey| {
-            let id = key.name.rsplit_once('.');
-            id.is_some_and(|(name, namespace)| {
-                problems.contains_key(&(namespace.to_owned(), name.to_owned()))
-            })
-        };
-        self.sync.find_orphans(&context.zone, retain).await;
         self.startup_gc_done =
             self.startup_gc_done || self.gc_self_registered(context).await.is_some();
         // Issue tokens first, because pods cannot start without them.
         let issued = self.tokens.issue_pending(&self.cache, context).await;
-        self.sync.delete_pending(&context.zone).await;
-        self.sync.write_due(&context.zone).await;
+        let problems = &self.problems;
+        let retain = |key: &ResourceKey| {
+            let id = key.name.rsplit_once('.');
+            key.kind.as_str() == Dataplane::DESCRIPTOR.name
+                && id.is_some_and(|(name, namespace)| {
+                    problems.contains_key(&(namespace.to_owned(), name.to_owned()))
+                })
+        };
+        self.sync.flush(&context.zone, retain).await;
         for outcome in self.sync.take_results() {
             if outcome.kind == KubernetesService::DESCRIPTOR.name {
                 self.report_service(&outcome);
@@ -327,10 +338,12 @@ impl PodController {
             };
             let object = pod.object_ref(&());
             if let Some(reason) = outcome.rejection {
-                (self.events).record(&object, true, "FailedToGenerateKumaDataplane", &reason);
+                self.events
+                    .record(&object, true, "FailedToGenerateKumaDataplane", &reason);
             } else if outcome.is_new {
                 let message = "Created a Dataplane for this pod";
-                (self.events).record(&object, false, "CreatedKumaDataplane", message);
+                self.events
+                    .record(&object, false, "CreatedKumaDataplane", message);
             }
         }
         !self.sync.take_write_failure() && issued
@@ -341,7 +354,8 @@ impl PodController {
         let service = self.cache.service(&outcome.namespace, &outcome.name);
         if let Some((service, reason)) = service.zip(outcome.rejection.as_ref()) {
             let object = service.object_ref(&());
-            (self.events).record(&object, true, "FailedToRouteService", reason);
+            self.events
+                .record(&object, true, "FailedToRouteService", reason);
         }
     }
 
@@ -363,8 +377,7 @@ impl PodController {
                 let pods = Api::<SlimPod>::namespaced(context.client.clone(), &id.0);
                 let pod = pods.get_opt(&id.1).await.ok()?;
                 if pod.is_none_or(|pod| pod.has_terminated()) {
-                    self.sync
-                        .schedule_delete(kind, resource_key(kind, &resource));
+                    self.sync.schedule_delete(resource_key(kind, &resource));
                 }
             }
         }

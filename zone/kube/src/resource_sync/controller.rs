@@ -6,16 +6,16 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client};
 use tokio::time::Instant;
 use torii_api_types::status::Status;
-use torii_api_types::watch::WatchEvent;
-use torii_resource::kinds::{GlobalSecret, Secret};
+use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, Mode};
 use torii_runtime::{Readiness, clock};
 
 use super::convert::ClusterOrigin;
-use super::state::{ObjectId, SyncState};
+use super::state::{ObjectId, StoredResource, SyncState};
 use super::status_poll::PollSchedule;
 use crate::cluster::{BatchQueue, GuardedEvent, watch, watch_config};
 use crate::control_plane::ControlPlaneClient;
+use crate::control_plane::mirror::{self, MirrorEvent};
 use crate::events::EventRecorder;
 use crate::{crds, telemetry};
 
@@ -42,7 +42,7 @@ pub(crate) struct ResourceSyncContext {
 /// Event from the API server or the control plane.
 enum SyncEvent {
     Objects(&'static Descriptor, Box<GuardedEvent<DynamicObject>>),
-    ControlPlane(WatchEvent),
+    ControlPlane(MirrorEvent<StoredResource>),
 }
 
 /// Starts the watches and returns the loop that syncs objects to the control plane and updates
@@ -61,13 +61,22 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
         let events = watch(api, config, &context.readiness);
         queue.add_stream(events.map(move |event| SyncEvent::Objects(kind, Box::new(event))));
     }
-    let sink = queue.sink(SyncEvent::ControlPlane);
-    queue.spawn(context.control_plane.clone().watch(&[], sink));
+    let (mut followed, cluster) = (context.kinds.clone(), context.origin.cluster.clone());
+    // A colocated zone gets its Meshes from the global control plane, but objects wait for them.
+    if !followed.contains(&&Mesh::DESCRIPTOR) {
+        followed.push(&Mesh::DESCRIPTOR);
+    }
+    queue.spawn(mirror::follow(
+        context.control_plane.clone(),
+        followed,
+        move |resource| StoredResource::new(resource, &cluster),
+        queue.sink(SyncEvent::ControlPlane),
+    ));
     run(context, queue)
 }
 
 async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, ObjectId>) {
-    let mut state = SyncState::new(context.origin.clone());
+    let mut state = SyncState::new(context.origin.clone(), &context.kinds);
     let mut cp_status = Status::default();
     let mut schedule = PollSchedule::new(Instant::now());
     loop {
@@ -83,13 +92,10 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
         for event in batch.events {
             match event {
                 SyncEvent::Objects(kind, event) => state.on_object_event(kind, *event),
-                SyncEvent::ControlPlane(changes) => state.on_control_plane_changes(&changes),
+                SyncEvent::ControlPlane(event) => state.on_control_plane_event(event),
             }
         }
-        state.find_orphans(&context.control_plane, |_| false).await;
-        state.delete_pending(&context.control_plane).await;
-        state.check_ingresses(&context.control_plane).await;
-        if state.write_due(&context.control_plane).await {
+        if state.flush(&context.control_plane, |_| false).await {
             schedule.on_write(Instant::now());
             had_work = true;
         }
@@ -108,8 +114,9 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
             .update_statuses(batch.writes, cluster, &cp_status, clock::now())
             .await;
         schedule.mark_pending(pending);
-        if had_work {
-            let succeeded = !state.take_write_failure() && failed.is_empty();
+        let write_failed = state.take_write_failure();
+        if had_work || write_failed {
+            let succeeded = !write_failed && failed.is_empty();
             telemetry::record_reconcile(CONTROLLER, succeeded, started.elapsed());
         }
         for (id, error) in failed {

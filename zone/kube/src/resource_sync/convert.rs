@@ -9,7 +9,7 @@ use torii_resource::format::{self, ReadOptions, Strictness};
 use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
 use torii_resource::labels::{ENV_KUBERNETES, MANAGED_BY_KUBERNETES};
 use torii_resource::meta::label;
-use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
+use torii_resource::{Descriptor, Kind as _, ParsedResource, ResourceKey, Scope};
 
 use crate::crds;
 
@@ -130,39 +130,35 @@ impl ConvertedObject {
                     fields.remove(SERVICES);
                 }
             }
-            let options = ReadOptions {
-                strictness: Strictness::Lenient,
-                ..ReadOptions::default()
-            };
-            let parsed = format::from_json(document.to_string().as_bytes(), "object", &options);
-            parsed.ok().map(|parsed| parsed.resource.spec)
+            parse(&document).map(|resource| resource.spec)
         };
         spec(self.document.clone()) != spec(stored.clone())
     }
 
     /// Returns the proxies that the resource selects, or `None` if it is invalid.
     pub(super) fn scope(&self) -> Option<ResourceScope> {
-        let options = ReadOptions {
-            strictness: Strictness::Lenient,
-            ..ReadOptions::default()
-        };
-        let parsed = format::from_json(self.document.to_string().as_bytes(), "object", &options);
-        Some(ResourceScope::from_parsed(&parsed.ok()?.resource))
+        Some(ResourceScope::from_parsed(&parse(&self.document)?))
     }
 
     /// Returns the resource key, even if the spec is invalid. Returns `None` if the metadata is
     /// invalid; the control plane then reports why.
     pub(crate) fn key(&self) -> Option<ResourceKey> {
-        let options = ReadOptions {
-            strictness: Strictness::Lenient,
-            ..ReadOptions::default()
-        };
         let mut stub = self.document.clone();
         stub["spec"] = json!({});
         stub["data"] = json!({ "value": "QQ==" });
-        let parsed = format::from_json(stub.to_string().as_bytes(), "object", &options).ok()?;
-        Some(parsed.resource.key)
+        // Every document that the control plane accepts needs a key, or its resource would look
+        // like an orphan.
+        Some(parse(&stub).or_else(|| parse(&self.document))?.key)
     }
+}
+
+fn parse(document: &Value) -> Option<ParsedResource> {
+    let options = ReadOptions {
+        strictness: Strictness::Lenient,
+        ..ReadOptions::default()
+    };
+    let parsed = format::from_json(document.to_string().as_bytes(), "object", &options);
+    Some(parsed.ok()?.resource)
 }
 
 #[cfg(test)]
@@ -234,6 +230,14 @@ mod tests {
     fn invalid_spec_does_not_change_resource_key() {
         let invalid = json!({ "metadata": { "name": "edge" }, "mesh": "m", "spec": { "conf": { "listeners": 1 } } });
         assert_eq!(key(&MeshGateway::DESCRIPTOR, invalid), "MeshGateway m/edge");
+    }
+
+    #[test]
+    fn every_custom_kind_has_key_without_spec() {
+        for kind in crds::kinds() {
+            let object = json!({ "metadata": { "name": "a", "namespace": "torii-system" } });
+            assert!(key(kind, object).starts_with(kind.name));
+        }
     }
 
     #[test]

@@ -1,36 +1,45 @@
-//! Sync state of each Kubernetes object and its control plane resource.
+//! Tracks Kubernetes objects, hands them to the [writer](crate::writer), and keeps its results for
+//! their statuses.
 
 mod entry;
 mod objects;
 mod status;
+mod tracked;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 use tokio::time::Instant;
-use torii_api_types::watch::WatchEvent;
 use torii_client::ProblemDetails;
-use torii_resource::kinds::{Mesh, ZoneIngress};
-use torii_resource::{Descriptor, Kind as _, Outcome, ResourceKey};
+use torii_resource::kinds::{Mesh, Zone, ZoneIngress};
+use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use super::convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
-use super::tls_secrets::TlsSecrets;
-use crate::control_plane::{ControlPlaneClient, ControlPlaneError};
+use crate::control_plane::ControlPlaneClient;
+use crate::control_plane::mirror::MirrorEvent;
+use crate::writer::{ControlPlaneWriter, DesiredState, ResourceObservation, WriteReceipt};
 
-use entry::{Entry, MAX_BACKOFF, backoff_delay};
+use entry::Entry;
+pub(super) use entry::ObjectId;
+use tracked::TrackedObjects;
 
-/// Maximum number of documents per write request.
-const MAX_BATCH_SIZE: usize = 200;
-/// Retry interval for control plane requests, and the backoff limit while the control plane is
-/// unavailable. That limit is low because an outage ends for all objects at the same time.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_UNAVAILABLE_BACKOFF: Duration = Duration::from_secs(5);
-/// Delay before retrying a deletion that the control plane rejected.
-const DELETE_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// What [`SyncState`] needs to know about a resource in the control plane.
+#[derive(Debug, Default)]
+pub(crate) struct StoredResource {
+    is_own: bool,
+    /// The resource, if it is a ZoneIngress.
+    ingress: Option<Value>,
+}
 
-/// Kind, namespace and name of an object.
-pub(crate) type ObjectId = (&'static str, String, String);
+impl StoredResource {
+    /// Reads a resource in Universal format. `cluster` is the label value of the own resources.
+    pub(crate) fn new(resource: &Value, cluster: &str) -> Self {
+        Self {
+            is_own: resource["labels"][CLUSTER_LABEL] == cluster,
+            ingress: (resource["type"] == ZoneIngress::DESCRIPTOR.name).then(|| resource.clone()),
+        }
+    }
+}
 
 /// Result of writing an object to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,29 +55,10 @@ pub(crate) struct ApplyResult {
 
 /// Sync state of all objects.
 pub(crate) struct SyncState {
-    origin: ClusterOrigin,
-    entries: BTreeMap<ObjectId, Entry>,
-    /// Resources to delete from the control plane.
-    pending_deletes: BTreeMap<ResourceKey, &'static Descriptor>,
-    /// Kinds that must be scanned for orphans: resources whose object no longer exists.
-    gc_pending: BTreeMap<&'static str, &'static Descriptor>,
-    listed_kinds: BTreeSet<&'static str>,
-    /// Objects that a list in progress has not returned yet.
-    unlisted: BTreeSet<ObjectId>,
-    /// Objects that exist but cannot be decoded. Their resources are left unchanged.
-    undecodable: BTreeSet<ObjectId>,
-    tls_secrets: TlsSecrets,
-    /// Whether a write to the control plane has failed since the last `take_write_failure`.
+    objects: TrackedObjects,
+    writer: ControlPlaneWriter,
+    /// Whether a request to the control plane has failed since the last `take_write_failure`.
     write_failed: bool,
-    /// Kinds with a rejected deletion, and the time to scan them again. The retry is scheduled when
-    /// another resource changes.
-    gc_blocked: BTreeMap<&'static str, &'static Descriptor>,
-    gc_retry_at: Option<Instant>,
-    /// Resources whose deletion was rejected. Used to log the rejection only once.
-    undeletable: BTreeSet<ResourceKey>,
-    /// ZoneIngresses that changed in the control plane, possibly only in fields that their zone
-    /// writes.
-    changed_ingresses: BTreeSet<ObjectId>,
     /// Objects with a new write result since the last status poll.
     new_results: BTreeSet<ObjectId>,
     /// Objects whose status may need an update.
@@ -78,91 +68,64 @@ pub(crate) struct SyncState {
 }
 
 impl SyncState {
-    pub(crate) fn new(origin: ClusterOrigin) -> Self {
+    /// Creates the state of a controller that writes or deletes resources of `kinds`.
+    pub(crate) fn new(origin: ClusterOrigin, kinds: &[&'static Descriptor]) -> Self {
+        // Resources depend on their Mesh, and deleting a Mesh deletes them. Zones are deleted last
+        // of all, because that gets a 503 for as long as any global node is unreachable.
+        let mut kinds = kinds.to_vec();
+        kinds.sort_by_key(|kind| {
+            (
+                kind.name != Zone::DESCRIPTOR.name,
+                kind.name != Mesh::DESCRIPTOR.name,
+            )
+        });
         Self {
-            origin,
-            entries: BTreeMap::new(),
-            pending_deletes: BTreeMap::new(),
-            gc_pending: BTreeMap::new(),
-            listed_kinds: BTreeSet::new(),
-            unlisted: BTreeSet::new(),
-            undecodable: BTreeSet::new(),
-            tls_secrets: TlsSecrets::default(),
+            objects: TrackedObjects::new(origin),
+            writer: ControlPlaneWriter::new(kinds),
             write_failed: false,
-            gc_blocked: BTreeMap::new(),
-            gc_retry_at: None,
-            undeletable: BTreeSet::new(),
-            changed_ingresses: BTreeSet::new(),
             new_results: BTreeSet::new(),
             stale_statuses: BTreeSet::new(),
             refresh_all_at: None,
         }
     }
 
-    /// Handles control plane changes. Schedules a rewrite of each object whose resource was changed
-    /// by another writer.
-    pub(crate) fn on_control_plane_changes(&mut self, changes: &WatchEvent) {
-        let now = Instant::now();
-        if !self.gc_blocked.is_empty() {
-            self.gc_retry_at.get_or_insert(now + DELETE_RETRY_DELAY);
-        }
-        let changed: BTreeSet<_> = changes
-            .changes
-            .iter()
-            .map(|change| ResourceKey::new(&change.r#type, &change.mesh, &change.name))
-            .collect();
-        for (id, entry) in &mut self.entries {
-            // Ignore changes that precede this controller's last write.
-            let is_stale = (entry.revision).is_some_and(|written| written >= changes.revision.0);
-            if !changes.resync && (is_stale || !entry.is_affected_by(&changed)) {
-                continue;
-            }
-            if entry.kind.name == ZoneIngress::DESCRIPTOR.name {
-                // Usually the zone has only updated `availableServices`. Reverting that would cause
-                // an endless write loop.
-                self.changed_ingresses.insert(id.clone());
-            } else if changes.resync {
-                entry.next_write_at = Some(now);
-            } else {
-                entry.schedule_revert(now);
-            }
-        }
+    /// Handles a list or a change of the control plane's resources. Follow Meshes too, so that an
+    /// object is retried when its Mesh appears or changes.
+    pub(crate) fn on_control_plane_event(&mut self, event: MirrorEvent<StoredResource>) {
+        let observed = event.map(|key, stored| ResourceObservation {
+            is_own: stored.is_own,
+            // Usually the zone has only updated `availableServices`. Reverting that would cause an
+            // endless write loop.
+            is_current: stored.ingress.is_some_and(|ingress| {
+                let entry = self.objects.definition(key);
+                entry.is_some_and(|entry| !entry.converted.differs_from_ingress(&ingress))
+            }),
+        });
+        self.writer.observe(observed, Instant::now());
     }
 
-    /// Schedules an orphan scan of `kind`. Call this when an object that was never tracked is
-    /// deleted, because its resource may predate this process.
-    pub(crate) fn schedule_gc(&mut self, kind: &'static Descriptor) {
-        self.gc_pending.insert(kind.name, kind);
+    /// Deletes the orphans that no longer have a reason to be retained.
+    pub(crate) fn recheck_orphans(&mut self) {
+        self.writer.recheck();
     }
 
     /// Schedules the deletion of a resource whose object was never tracked.
-    pub(crate) fn schedule_delete(&mut self, kind: &'static Descriptor, key: ResourceKey) {
-        self.pending_deletes.insert(key, kind);
+    pub(crate) fn schedule_delete(&mut self, key: ResourceKey) {
+        self.writer.delete(key);
     }
 
     /// Returns the time of the next scheduled work, or `None` if there is none until the next
     /// event.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        let now = Instant::now();
-        let has_work = !self.pending_deletes.is_empty()
-            || !self.gc_pending.is_empty()
-            || !self.changed_ingresses.is_empty();
-        let soon = has_work.then(|| now + RETRY_INTERVAL);
-        let due = self
-            .entries
-            .values()
-            .filter_map(|entry| entry.next_write_at);
-        let others = [soon, self.gc_retry_at, self.refresh_all_at]
-            .into_iter()
-            .flatten();
-        due.chain(others).min()
+        let writes = self.writer.deadline(Instant::now());
+        writes.into_iter().chain(self.refresh_all_at).min()
     }
 
     /// Tracks a new or changed object, and schedules its write.
     pub(crate) fn upsert(&mut self, kind: &'static Descriptor, object: Value) {
         let id = object_id(kind, &object);
-        let converted = ConvertedObject::new(object, kind, &self.origin);
-        if let Some(entry) = self.entries.get_mut(&id)
+        let converted = ConvertedObject::new(object, kind, &self.objects.origin);
+        if let Some(entry) = self.objects.entries.get_mut(&id)
             && entry.converted.document == converted.document
         {
             // Usually this is the echo of a status update. Secrets have no status subresource, so
@@ -173,247 +136,106 @@ impl SyncState {
             }
             return;
         }
-        let before = self.entries.remove(&id);
-        let was_stored = before.as_ref().is_some_and(|before| before.stored);
-        let old = before.and_then(|before| before.key);
+        let before = self.objects.remove(&id);
         // An object that no longer parses still owns its previous resource.
-        let key = converted.key().or_else(|| old.clone());
-        if let Some(key) = &key {
-            self.pending_deletes.remove(key);
-            self.undeletable.remove(key);
-        }
-        if let Some(old) = old.filter(|old| Some(old) != key.as_ref()) {
+        let key = converted.key().or_else(|| before.as_ref()?.key.clone());
+        let stored = match before {
+            None => !converted.status["revision"].is_null(),
+            Some(before) if before.key == key => before.stored,
             // The object moved to another mesh.
-            self.release(old, kind, was_stored);
-        }
+            Some(before) => {
+                self.release(&id, &before);
+                false
+            }
+        };
         let entry = Entry {
             kind,
-            stored: was_stored || !converted.status["revision"].is_null(),
+            stored,
             converted,
             key,
             revision: None,
             is_new: false,
             rejection: None,
-            next_write_at: Some(Instant::now()),
-            failures: 0,
             written_at: None,
-            reverts: None,
         };
-        self.entries.insert(id, entry);
+        self.writer.enqueue(entry.writer_key(&id));
+        self.objects.insert(id, entry);
     }
 
     /// Forgets a deleted object, and schedules the deletion of its resource.
     pub(crate) fn remove(&mut self, id: &ObjectId) {
-        let Some(entry) = self.entries.remove(id) else {
-            return;
-        };
-        self.new_results.remove(id);
-        if let Some(key) = entry.key {
-            self.release(key, entry.kind, entry.stored);
+        if let Some(entry) = self.objects.remove(id) {
+            self.new_results.remove(id);
+            self.release(id, &entry);
         }
     }
 
-    /// Schedules the cleanup of a resource that no object maps to.
-    fn release(&mut self, key: ResourceKey, kind: &'static Descriptor, was_stored: bool) {
-        if was_stored {
-            self.pending_deletes.insert(key, kind);
-        } else {
+    /// Schedules the cleanup of the resource that an object no longer maps to.
+    fn release(&mut self, id: &ObjectId, entry: &Entry) {
+        match &entry.key {
+            Some(key) if entry.stored => self.writer.delete(key.clone()),
             // The control plane may have stored the resource and crashed before responding.
-            self.gc_pending.insert(kind.name, kind);
+            _ => self.writer.enqueue(entry.writer_key(id)),
         }
     }
 
-    /// Finds resources whose object was deleted while it was not being watched, and schedules their
-    /// deletion. `retain` selects resources whose object exists but cannot be written at the
-    /// moment.
-    pub(crate) async fn find_orphans(
+    /// Sends the writes and deletions that are due. `retain` selects resources whose object exists
+    /// but cannot be written at the moment; call [`Self::recheck_orphans`] when it selects fewer.
+    /// Returns `true` if the control plane stored or rejected an object.
+    pub(crate) async fn flush(
         &mut self,
         control_plane: &ControlPlaneClient,
         retain: impl Fn(&ResourceKey) -> bool,
-    ) {
-        if self
-            .gc_retry_at
-            .take_if(|until| *until <= Instant::now())
-            .is_some()
-        {
-            self.gc_pending.append(&mut self.gc_blocked);
+    ) -> bool {
+        let objects = &self.objects;
+        let desired = |key: &ResourceKey| match objects.desired_state(key) {
+            DesiredState::Absent if retain(key) => DesiredState::Unknown,
+            state => state,
+        };
+        let read = |key: ResourceKey| {
+            let entry = objects.definition(&key);
+            std::future::ready(Ok(entry.map(|entry| entry.converted.document.clone())))
+        };
+        let report = self.writer.flush(control_plane, desired, read).await;
+        self.write_failed |= report.has_failed;
+        let has_results = !report.results.is_empty();
+        for (key, result) in report.results {
+            self.on_result(&key, result);
         }
-        for (name, kind) in self.gc_pending.clone() {
-            if !self.listed_kinds.contains(name) {
-                // Until the list is complete, every resource would look like an orphan.
-                continue;
-            }
-            let resources = match control_plane.list(kind).await {
-                Ok((resources, _)) => resources,
-                Err(error) => {
-                    tracing::debug!(%error, kind = name, "failed to list control plane resources; retrying");
-                    return;
-                }
+        has_results
+    }
+
+    fn on_result(&mut self, key: &ResourceKey, result: Result<WriteReceipt, ProblemDetails>) {
+        let mut ids = self.objects.objects_of(key).into_iter();
+        let Some(first) = ids.next() else { return };
+        for id in ids {
+            let (kind, namespace, name) = &first;
+            let conflict = ProblemDetails {
+                status: 409,
+                detail: format!(
+                    "{kind} {name} in namespace {namespace} is also stored as {key}; rename one of the two objects"
+                ),
+                ..ProblemDetails::default()
             };
-            self.gc_pending.remove(name);
-            let tracked: BTreeSet<_> = self
-                .entries
-                .values()
-                .filter_map(|entry| entry.key.clone())
-                .collect();
-            for resource in resources {
-                let text = |field: &str| resource[field].as_str().unwrap_or_default();
-                let key = ResourceKey::new(kind.name, text("mesh"), text("name"));
-                let is_owned = resource["labels"][CLUSTER_LABEL] == self.origin.cluster.as_str();
-                if is_owned
-                    && !tracked.contains(&key)
-                    && !retain(&key)
-                    && !self.is_undecodable(kind, &key)
-                    && !self.is_unsynced_tls_secret(&key)
-                {
-                    self.pending_deletes.insert(key, kind);
-                }
-            }
+            self.record_result(id, Err(conflict));
         }
+        self.record_result(first, result);
     }
 
-    /// Fetches changed ZoneIngresses and schedules a rewrite if they differ in fields that their
-    /// zone does not write.
-    pub(crate) async fn check_ingresses(&mut self, control_plane: &ControlPlaneClient) {
-        for id in std::mem::take(&mut self.changed_ingresses) {
-            let Some(entry) = self.entries.get_mut(&id) else {
-                continue;
-            };
-            let Some(key) = &entry.key else { continue };
-            match control_plane.get(entry.kind, key).await {
-                Ok(stored) => {
-                    let differs = |stored: &Value| entry.converted.differs_from_ingress(stored);
-                    if stored.as_ref().is_none_or(differs) {
-                        entry.next_write_at.get_or_insert_with(Instant::now);
-                    }
-                }
-                Err(error) => {
-                    tracing::debug!(%error, ingress = id.2, "failed to get ZoneIngress from the control plane; retrying");
-                    self.changed_ingresses.insert(id);
-                }
-            }
+    fn record_result(&mut self, id: ObjectId, result: Result<WriteReceipt, ProblemDetails>) {
+        let Some(entry) = self.objects.entries.get_mut(&id) else {
+            return;
+        };
+        match result {
+            Ok(receipt) => entry.on_written(receipt, Instant::now()),
+            // Report each distinct rejection once, so that retries do not each create an Event.
+            Err(problem) if entry.rejection.as_ref() == Some(&problem) => return,
+            Err(problem) => entry.rejection = Some(problem),
         }
+        self.new_results.insert(id);
     }
 
-    /// Deletes the control plane resources of deleted objects.
-    pub(crate) async fn delete_pending(&mut self, control_plane: &ControlPlaneClient) {
-        let mut pending_deletes: Vec<_> = std::mem::take(&mut self.pending_deletes)
-            .into_iter()
-            .collect();
-        // Delete meshes last, because deleting a mesh silently deletes its resources.
-        pending_deletes.sort_by_key(|(_, kind)| kind.name == Mesh::DESCRIPTOR.name);
-        for (key, kind) in pending_deletes {
-            match control_plane.delete(kind, &key).await {
-                Ok(()) => {
-                    self.undeletable.remove(&key);
-                    tracing::info!(resource = %key, "deleted resource of deleted object");
-                }
-                Err(error) if error.rejection().is_some() => {
-                    self.gc_blocked.insert(kind.name, kind);
-                    if self.undeletable.insert(key.clone()) {
-                        tracing::warn!(resource = %key, %error, "control plane rejected deletion of orphaned resource; will retry");
-                    }
-                }
-                Err(_) => {
-                    self.pending_deletes.insert(key, kind);
-                }
-            }
-        }
-    }
-
-    /// Writes all objects that are due. Returns `true` if there were any.
-    pub(crate) async fn write_due(&mut self, control_plane: &ControlPlaneClient) -> bool {
-        let now = Instant::now();
-        let due = self
-            .entries
-            .iter()
-            .filter(|(_, entry)| entry.next_write_at.is_some_and(|due| due <= now));
-        let mut due: Vec<ObjectId> = due.map(|(id, _)| id.clone()).collect();
-        // Write meshes first, because all other resources depend on them.
-        due.sort_by_key(|id| id.0 != Mesh::DESCRIPTOR.name);
-        for batch in due.chunks(MAX_BATCH_SIZE) {
-            if let Err(error) = self.write_batch(control_plane, batch).await {
-                if error.rejection().is_none() {
-                    let mut entries = batch.iter().filter_map(|id| self.entries.get(id));
-                    if entries.any(|entry| entry.failures == 0) {
-                        tracing::warn!(%error, "failed to write objects to the control plane; retrying");
-                    }
-                    self.write_failed = true;
-                    self.schedule_retry(batch, &error);
-                    continue;
-                }
-                // One invalid object fails the whole batch, so retry them individually.
-                for id in batch {
-                    if let Err(error) = self
-                        .write_batch(control_plane, std::slice::from_ref(id))
-                        .await
-                    {
-                        self.schedule_retry(std::slice::from_ref(id), &error);
-                    }
-                }
-            }
-        }
-        !due.is_empty()
-    }
-
-    async fn write_batch(
-        &mut self,
-        control_plane: &ControlPlaneClient,
-        batch: &[ObjectId],
-    ) -> Result<(), ControlPlaneError> {
-        let documents = batch
-            .iter()
-            .filter_map(|id| self.entries.get(id))
-            .map(|entry| entry.converted.document.clone());
-        let applied = control_plane.write(&documents.collect::<Vec<_>>()).await?;
-        for (id, result) in batch.iter().zip(applied.documents) {
-            if let Some(entry) = self.entries.get_mut(id) {
-                let previous = entry
-                    .revision
-                    .or_else(|| entry.converted.status["revision"].as_u64());
-                // A revision newer than the control plane's came from another store, e.g. before a
-                // restore or a reinstall.
-                let revision = previous
-                    .filter(|previous| {
-                        result.outcome == Outcome::Unchanged && *previous <= applied.revision.0
-                    })
-                    .unwrap_or(applied.revision.0);
-                (
-                    entry.revision,
-                    entry.rejection,
-                    entry.next_write_at,
-                    entry.failures,
-                ) = (Some(revision), None, None, 0);
-                entry.stored = true;
-                entry.written_at = Some(Instant::now());
-                entry.is_new = result.outcome == Outcome::Created;
-                self.new_results.insert(id.clone());
-            }
-        }
-        Ok(())
-    }
-
-    fn schedule_retry(&mut self, batch: &[ObjectId], error: &ControlPlaneError) {
-        let max_delay = error
-            .rejection()
-            .map_or(MAX_UNAVAILABLE_BACKOFF, |_| MAX_BACKOFF);
-        for id in batch {
-            if let Some(entry) = self.entries.get_mut(id) {
-                entry.next_write_at =
-                    Some(Instant::now() + backoff_delay(entry.failures).min(max_delay));
-                entry.failures = entry.failures.saturating_add(1);
-                // Report each distinct rejection once, so that retries do not each create an Event.
-                if let Some(problem) = error.rejection()
-                    && entry.rejection.as_ref() != Some(problem)
-                {
-                    entry.rejection = Some(problem.clone());
-                    self.new_results.insert(id.clone());
-                }
-            }
-        }
-    }
-
-    /// Returns `true` if the control plane was unavailable for a write since the last call.
+    /// Returns `true` if a request to the control plane has failed since the last call.
     pub(crate) fn take_write_failure(&mut self) -> bool {
         std::mem::take(&mut self.write_failed)
     }
@@ -422,7 +244,7 @@ impl SyncState {
     /// status in the cluster.
     pub(crate) fn take_results(&mut self) -> Vec<ApplyResult> {
         let to_result = |id: ObjectId| {
-            let entry = self.entries.get(&id)?;
+            let entry = self.objects.entries.get(&id)?;
             Some(ApplyResult {
                 is_new: entry.is_new,
                 rejection: entry.rejection.as_ref().map(ProblemDetails::summary),

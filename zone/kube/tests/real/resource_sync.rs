@@ -60,6 +60,22 @@ fn objects_are_synced_reported_on_and_cleaned_up() {
     fixture.wait_for_events("site", &["Warning MeshNotFound"]);
     fixture.wait_for_events("stored", &[]);
 
+    // The Secret is stored once its mesh exists.
+    fixture.apply("---\n{ apiVersion: kuma.io/v1alpha1, kind: Mesh, metadata: { name: missing } }");
+    fixture.wait_for(
+        || fixture.global("get secret site --mesh missing", ""),
+        |_| true,
+    );
+
+    // A change that is made directly in the control plane is undone.
+    fixture
+        .global("apply -f -", &gateway("good", 8090, ""))
+        .unwrap();
+    fixture.wait_for(
+        || fixture.global("get meshgateway good -o yaml", ""),
+        |text| text.contains("port: 8080"),
+    );
+
     fixture.run("delete meshgateway bad good");
     fixture.wait_for(
         || fixture.global("get meshgateways", ""),

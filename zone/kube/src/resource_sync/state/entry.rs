@@ -1,8 +1,5 @@
 //! Sync state and status of a single object.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use serde_json::{Value, json};
@@ -10,9 +7,8 @@ use tokio::time::Instant;
 use torii_api_types::status::Status;
 use torii_client::ProblemDetails;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
-use torii_resource::{Descriptor, Kind as _, KindEntry, ResourceKey, Scope, registry};
+use torii_resource::{Descriptor, Kind as _, KindEntry, Outcome, ResourceKey, Scope, registry};
 
-use super::ObjectId;
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 use crate::mesh_ca::ca_condition;
 use crate::resource_sync::api_resource;
@@ -21,39 +17,28 @@ use crate::resource_sync::secret_type;
 use crate::resource_sync::served_condition::{
     SERVED, blocking_problems, served_status, unserved_condition,
 };
+use crate::writer::WriteReceipt;
 
-/// Initial and maximum backoff after a rejection. The initial backoff is short because the cause,
-/// such as a missing mesh, is often temporary.
-const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
-pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(60);
-
-/// Returns the backoff delay after `attempts` earlier attempts.
-pub(super) fn backoff_delay(attempts: u32) -> Duration {
-    let doubled = 1_u32.checked_shl(attempts).unwrap_or(u32::MAX);
-    INITIAL_BACKOFF.saturating_mul(doubled).min(MAX_BACKOFF)
-}
+/// Kind, namespace and name of an object.
+pub(crate) type ObjectId = (&'static str, String, String);
 
 /// A Kubernetes object and the sync state of its resource.
 pub(super) struct Entry {
     pub(super) kind: &'static Descriptor,
     pub(super) converted: ConvertedObject,
+    /// `None` if no version of the object has had valid metadata.
     pub(super) key: Option<ResourceKey>,
     /// Control plane revision at which the object was stored.
     pub(super) revision: Option<u64>,
     /// Whether this controller has ever stored the resource. If not, a resource with the same name
-    /// has another owner and must not be deleted.
+    /// may have another owner, and is deleted only if it has this cluster's label.
     pub(super) stored: bool,
     /// Whether the last write created the resource.
     pub(super) is_new: bool,
     /// Error response to the last write. `None` if the write succeeded or has not been attempted.
     pub(super) rejection: Option<ProblemDetails>,
-    /// Time of the next write. `None` if no write is scheduled.
-    pub(super) next_write_at: Option<Instant>,
-    pub(super) failures: u32,
     /// Time of the last successful write.
     pub(super) written_at: Option<Instant>,
-    /// Number of recent reverts of other writers' changes, and the time of the last one.
-    pub(super) reverts: Option<(u32, Instant)>,
 }
 
 impl Entry {
@@ -69,33 +54,28 @@ impl Entry {
         }
     }
 
-    /// Returns `true` if `changed` requires a rewrite: it contains this resource, or the mesh that
-    /// a rejected object may be waiting for.
-    pub(super) fn is_affected_by(&self, changed: &BTreeSet<ResourceKey>) -> bool {
-        let Some(key) = &self.key else { return false };
-        let mesh_changed = || {
-            self.rejection.is_some() && changed.contains(&ResourceKey::of::<Mesh>("", &key.mesh))
-        };
-        changed.contains(key) || mesh_changed()
+    /// Returns the key under which the writer knows the object. An object with invalid metadata is
+    /// written too, to learn why it is invalid, under a name that no resource can have.
+    pub(super) fn writer_key(&self, (kind, namespace, name): &ObjectId) -> ResourceKey {
+        let placeholder = || ResourceKey::new(kind, "", &format!("{namespace}/{name}"));
+        self.key.clone().unwrap_or_else(placeholder)
     }
 
-    /// Schedules a rewrite to revert another writer's change. Repeated reverts back off
-    /// exponentially, so that two controllers with different desired states do not overwrite each
-    /// other in a tight loop.
-    pub(super) fn schedule_revert(&mut self, now: Instant) {
-        let recent = self
-            .reverts
-            .filter(|(_, last)| now.duration_since(*last) < 2 * MAX_BACKOFF);
-        let times = recent.map_or(0, |(times, _)| times.saturating_add(1));
-        self.reverts = Some((times, now));
-        let due = match times {
-            0 => now,
-            _ => now + backoff_delay(times - 1),
-        };
-        self.next_write_at = Some(
-            self.next_write_at
-                .map_or(due, |scheduled| scheduled.min(due)),
-        );
+    /// Records a successful write.
+    pub(super) fn on_written(&mut self, receipt: WriteReceipt, now: Instant) {
+        // A revision newer than the control plane's came from another store, e.g. before a restore
+        // or a reinstall.
+        let previous = self
+            .revision
+            .or_else(|| self.converted.status["revision"].as_u64())
+            .filter(|previous| {
+                receipt.outcome == Outcome::Unchanged && *previous <= receipt.revision
+            });
+        self.revision = Some(previous.unwrap_or(receipt.revision));
+        self.rejection = None;
+        self.stored = true;
+        self.written_at = Some(now);
+        self.is_new = receipt.outcome == Outcome::Created;
     }
 
     /// Returns `true` for resources backed by a core Secret, which has no status subresource.

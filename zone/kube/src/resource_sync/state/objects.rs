@@ -4,9 +4,10 @@ use kube::core::DynamicObject;
 use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
 use torii_resource::kinds::{MeshGateway, Secret};
-use torii_resource::{Descriptor, Kind as _, ResourceKey};
+use torii_resource::{Descriptor, Kind as _};
 
-use super::{ObjectId, SyncState};
+use super::SyncState;
+use super::entry::ObjectId;
 use crate::cluster::{Guarded, GuardedEvent, namespaced_name};
 use crate::resource_sync::convert::is_generated_by_kuma;
 use crate::resource_sync::secret_type::{MESH_SECRET_TYPE, TLS_SECRET_TYPE};
@@ -26,27 +27,31 @@ impl SyncState {
         };
         match event {
             Event::Init => {
-                let known = self.entries.keys().chain(&self.undecodable);
+                let known = self.objects.entries.keys().chain(&self.objects.undecodable);
                 let known = known.filter(|id| id.0 == kind.name);
-                self.unlisted.extend(known.cloned());
+                self.objects.unlisted.extend(known.cloned());
                 if kind.name == SECRET.name {
-                    let id =
-                        |name: &String| (kind.name, self.origin.namespace.clone(), name.clone());
-                    self.unlisted.extend(self.tls_secrets.names().map(id));
+                    let namespace = &self.objects.origin.namespace;
+                    let id = |name: &String| (kind.name, namespace.clone(), name.clone());
+                    self.objects
+                        .unlisted
+                        .extend(self.objects.tls_secrets.names().map(id));
                 }
             }
             Event::InitApply(object) | Event::Apply(object) => {
                 let id = id_of(&object);
-                self.unlisted.remove(&id);
+                self.objects.unlisted.remove(&id);
                 let Ok(mut object) = object.0 else {
-                    self.undecodable.insert(id);
+                    self.objects.undecodable.insert(id);
                     return;
                 };
-                self.undecodable.remove(&id);
+                if self.objects.undecodable.remove(&id) {
+                    self.recheck_orphans();
+                }
                 object.metadata.managed_fields = None;
                 let object = json!(object);
                 if kind.name == MeshGateway::DESCRIPTOR.name {
-                    for secret in self.tls_secrets.add_references(&object) {
+                    for secret in self.objects.tls_secrets.add_references(&object) {
                         self.upsert(SECRET, secret);
                     }
                 }
@@ -60,7 +65,7 @@ impl SyncState {
             }
             Event::Delete(object) => self.on_deleted(kind, &id_of(&object)),
             Event::InitDone => {
-                let deleted = self.unlisted.extract_if(.., |id| id.0 == kind.name);
+                let deleted = self.objects.unlisted.extract_if(.., |id| id.0 == kind.name);
                 for id in deleted.collect::<Vec<_>>() {
                     self.on_deleted(kind, &id);
                 }
@@ -69,51 +74,36 @@ impl SyncState {
         }
     }
 
-    /// Records that all objects of `kind` are tracked. The first call schedules an orphan scan.
+    /// Records that all objects of `kind` are tracked. Until then, none of its resources is
+    /// deleted as an orphan.
     pub(crate) fn mark_listed(&mut self, kind: &'static Descriptor) {
-        if self.listed_kinds.insert(kind.name) {
-            self.schedule_gc(kind);
+        if self.objects.listed_kinds.insert(kind.name) {
+            self.recheck_orphans();
         }
     }
 
     /// Handles a new or changed core Secret of any type.
     fn on_secret(&mut self, id: &ObjectId, object: Value) {
         if object["type"] == TLS_SECRET_TYPE {
-            match self.tls_secrets.insert(&id.2, object) {
+            match self.objects.tls_secrets.insert(&id.2, object) {
                 Some(converted) => self.upsert(SECRET, converted),
                 None => self.remove(id),
             }
         } else if object["type"] == MESH_SECRET_TYPE {
-            self.tls_secrets.remove(&id.2);
+            if self.objects.tls_secrets.remove(&id.2) {
+                self.recheck_orphans();
+            }
             self.upsert(SECRET, object);
         } else {
             self.on_deleted(SECRET, id);
         }
     }
 
-    /// Returns `true` if the resource belongs to a TLS Secret that is not synced. The MeshGateway
-    /// that references it may not have been listed yet.
-    pub(super) fn is_unsynced_tls_secret(&self, key: &ResourceKey) -> bool {
-        let id = (SECRET.name, self.origin.namespace.clone(), key.name.clone());
-        key.kind.as_str() == SECRET.name
-            && self.tls_secrets.contains(&key.name)
-            && !self.entries.contains_key(&id)
-    }
-
     fn on_deleted(&mut self, kind: &'static Descriptor, id: &ObjectId) {
-        let was_tls = kind.name == SECRET.name && self.tls_secrets.remove(&id.2);
-        if self.undecodable.remove(id) || was_tls {
-            self.schedule_gc(kind);
+        let was_tls = kind.name == SECRET.name && self.objects.tls_secrets.remove(&id.2);
+        if self.objects.undecodable.remove(id) || was_tls {
+            self.recheck_orphans();
         }
         self.remove(id);
-    }
-
-    /// Returns `true` if the resource may belong to an object that cannot be decoded. The mesh of
-    /// such an object is unknown.
-    pub(super) fn is_undecodable(&self, kind: &Descriptor, key: &ResourceKey) -> bool {
-        let mut objects = self.undecodable.iter().filter(|id| id.0 == kind.name);
-        objects.any(|(_, namespace, name)| {
-            key.name == *name || key.name == format!("{name}.{namespace}")
-        })
     }
 }

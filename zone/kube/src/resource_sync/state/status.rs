@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use torii_api_types::status::Status;
 
-use super::{ObjectId, SyncState};
+use super::SyncState;
+use super::entry::ObjectId;
 use crate::cluster::{ApiError, MAX_CONCURRENT_WRITES, patch_params};
 use crate::events::EventRecorder;
 use crate::resource_sync::{api_resource, secret_type};
@@ -29,7 +30,7 @@ impl SyncState {
     /// unserved or recently written are queued now, and all others after `REFRESH_ALL_DELAY`.
     pub(crate) fn on_status_change(&mut self) {
         let now = Instant::now();
-        let urgent = self.entries.iter().filter(|(_, entry)| {
+        let urgent = self.objects.entries.iter().filter(|(_, entry)| {
             let is_recent = |written: Instant| now.duration_since(written) < RECENT_WRITE_WINDOW;
             !entry.was_served() || entry.written_at.is_some_and(is_recent)
         });
@@ -46,7 +47,8 @@ impl SyncState {
     /// Returns the objects whose status may have become stale since the last call.
     pub(crate) fn take_stale_statuses(&mut self, now: Instant) -> BTreeSet<ObjectId> {
         if self.refresh_all_at.take_if(|from| *from <= now).is_some() {
-            self.stale_statuses.extend(self.entries.keys().cloned());
+            self.stale_statuses
+                .extend(self.objects.entries.keys().cloned());
         }
         std::mem::take(&mut self.stale_statuses)
     }
@@ -62,14 +64,19 @@ impl SyncState {
     ) -> (bool, Vec<(ObjectId, ApiError)>) {
         let (mut updates, mut pending, mut failed) = (Vec::new(), false, Vec::new());
         for id in objects {
-            let Some(entry) = self.entries.get_mut(&id) else {
+            let Some(entry) = self.objects.entries.get_mut(&id) else {
                 continue;
             };
             let hint = match entry.missing_secret(cp_status) {
                 Some(name) => {
                     let mesh = entry.key.as_ref().map_or("", |key| &key.mesh);
-                    secret_type::missing_secret_hint(client, &self.origin.namespace, mesh, name)
-                        .await
+                    secret_type::missing_secret_hint(
+                        client,
+                        &self.objects.origin.namespace,
+                        mesh,
+                        name,
+                    )
+                    .await
                 }
                 None => String::new(),
             };
@@ -106,7 +113,7 @@ impl SyncState {
         while let Some((id, status, result)) = updates.next().await {
             match result {
                 Ok(()) => {
-                    if let Some(entry) = self.entries.get_mut(&id) {
+                    if let Some(entry) = self.objects.entries.get_mut(&id) {
                         // Emit Events only after the status is written, so that retries do not
                         // create duplicates.
                         events.record_transitions(

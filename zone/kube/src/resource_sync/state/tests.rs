@@ -1,20 +1,35 @@
 use kube::core::DynamicObject;
 use kube::runtime::watcher::Event;
 use serde_json::json;
-use torii_api_types::watch::WatchChange;
-use torii_client::ClientError;
-use torii_resource::Revision;
-use torii_resource::kinds::{Dataplane, MeshGateway};
+use torii_resource::Outcome;
+use torii_resource::kinds::{Dataplane, MeshGateway, Secret};
 
 use super::status::REFRESH_ALL_DELAY;
 use super::*;
 use crate::cluster::Guarded;
 
+const GATEWAY: &Descriptor = &MeshGateway::DESCRIPTOR;
+const NOTHING: [&str; 0] = [];
+const CREATED: WriteReceipt = WriteReceipt {
+    revision: 5,
+    outcome: Outcome::Created,
+};
+
 fn new_state() -> SyncState {
-    SyncState::new(ClusterOrigin {
+    let origin = ClusterOrigin {
         namespace: "torii-system".to_owned(),
         cluster: "c-1".to_owned(),
-    })
+    };
+    SyncState::new(origin, &Vec::from_iter(crate::resource_sync::kinds()))
+}
+
+fn gateway(mesh: &str, name: &str) -> Value {
+    json!({ "metadata": { "name": name }, "mesh": mesh, "spec": {} })
+}
+
+/// Returns a resource in Universal format with the label of `cluster`.
+fn resource(kind: &str, mesh: &str, name: &str, cluster: &str) -> Value {
+    json!({ "type": kind, "mesh": mesh, "name": name, "labels": { CLUSTER_LABEL: cluster } })
 }
 
 fn decode(object: Value) -> Guarded<DynamicObject> {
@@ -29,86 +44,146 @@ fn list(state: &mut SyncState, kind: &'static Descriptor, objects: Vec<Value>) {
     state.on_object_event(kind, Event::InitDone);
 }
 
-/// Simulates a change to a resource by another writer.
-fn change(state: &mut SyncState, revision: u64, kind: &str, mesh: &str, name: &str) {
-    let [kind, mesh, name] = [kind, mesh, name].map(str::to_owned);
-    state.on_control_plane_changes(&WatchEvent {
-        changes: vec![WatchChange {
-            r#type: kind,
-            mesh,
-            name,
-            resource: None,
-        }],
-        ..WatchEvent::progress(1, Revision(revision))
+/// Delivers a list (at revision 0) or a change of the control plane's resources.
+fn observe(state: &mut SyncState, revision: u64, resources: &[Value]) {
+    let resources = resources.iter().map(|resource| {
+        let text = |field: &str| resource[field].as_str().unwrap_or_default();
+        let key = ResourceKey::new(text("type"), text("mesh"), text("name"));
+        (key, StoredResource::new(resource, "c-1"))
+    });
+    state.on_control_plane_event(MirrorEvent {
+        is_complete: revision == 0,
+        revision,
+        resources: resources.collect(),
     });
 }
 
-/// Returns the delay until the only object is rewritten, if a rewrite is scheduled.
-fn next_write_delay(state: &SyncState) -> Option<Duration> {
-    let entry = state.entries.values().next().unwrap();
-    Some(entry.next_write_at?.duration_since(Instant::now()))
-}
-
-/// Marks all objects as written at `revision`.
-fn mark_written(state: &mut SyncState, revision: u64) {
-    for entry in state.entries.values_mut() {
-        (entry.revision, entry.next_write_at) = (Some(revision), None);
+/// Lets all due requests succeed, and returns them.
+fn flush(state: &mut SyncState) -> Vec<String> {
+    let desired = |key: &ResourceKey| state.objects.desired_state(key);
+    let (written, deleted) = state.writer.accept_all(Instant::now(), 5, desired);
+    for key in &written {
+        state.on_result(key, Ok(CREATED));
     }
+    let written = written.iter().map(|key| format!("put {key}"));
+    written
+        .chain(deleted.iter().map(|key| format!("delete {key}")))
+        .collect()
 }
 
-#[tokio::test(start_paused = true)]
-async fn reverts_of_conflicting_writer_back_off() {
+#[test]
+fn meshes_are_written_first_and_deleted_last() {
     let mut state = new_state();
-    let object = json!({ "metadata": { "name": "edge" }, "mesh": "default", "spec": {} });
-    state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
-    mark_written(&mut state, 5);
-    let mut delays = Vec::new();
-    for revision in (6..24).step_by(2) {
-        change(&mut state, revision - 1, "MeshGateway", "default", "other");
-        assert_eq!(next_write_delay(&state), None);
-        change(&mut state, revision, "MeshGateway", "default", "edge");
-        let delay = next_write_delay(&state).unwrap();
-        delays.push(delay.as_secs());
-        tokio::time::advance(delay).await;
-        mark_written(&mut state, revision + 1);
-        // A late notification of an earlier change is ignored.
-        change(&mut state, revision, "MeshGateway", "default", "edge");
-        assert_eq!(next_write_delay(&state), None);
+    let kinds = [&Dataplane::DESCRIPTOR, &Mesh::DESCRIPTOR, GATEWAY];
+    for kind in kinds {
+        list(&mut state, kind, vec![gateway("m", "m")]);
     }
-    assert_eq!(delays, [0, 1, 2, 4, 8, 16, 32, 60, 60]);
-    tokio::time::advance(3 * MAX_BACKOFF).await;
-    change(&mut state, 100, "MeshGateway", "default", "edge");
-    assert_eq!(
-        next_write_delay(&state),
-        Some(Duration::ZERO),
-        "the backoff should reset after a quiet period"
-    );
+    assert_eq!(flush(&mut state)[0], "put Mesh m");
+    for kind in kinds {
+        list(&mut state, kind, Vec::new());
+    }
+    assert_eq!(flush(&mut state)[2], "delete Mesh m");
 }
 
-#[tokio::test(start_paused = true)]
-async fn rejected_object_is_retried_when_its_mesh_appears() {
+#[test]
+fn orphan_is_deleted_only_after_its_kind_is_listed() {
     let mut state = new_state();
-    let object = json!({ "metadata": { "name": "edge" }, "mesh": "shop", "spec": {} });
-    state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
-    let id = state.entries.keys().next().unwrap().clone();
-    let rejection = ControlPlaneError::from(ClientError::Rejected(Box::new(ProblemDetails {
-        status: 404,
-        ..ProblemDetails::default()
-    })));
-    for _ in 0..10 {
-        state.schedule_retry(std::slice::from_ref(&id), &rejection);
-    }
-    assert_eq!(next_write_delay(&state), Some(MAX_BACKOFF));
-    change(&mut state, 6, "Mesh", "", "other");
-    assert_eq!(next_write_delay(&state), Some(MAX_BACKOFF));
-    change(&mut state, 7, "Mesh", "", "shop");
-    assert_eq!(next_write_delay(&state), Some(Duration::ZERO));
+    let stored = [("orphan", "c-1"), ("late", "c-1"), ("foreign", "c-2")];
+    let stored = stored.map(|(name, cluster)| resource("MeshGateway", "m", name, cluster));
+    observe(&mut state, 0, &stored);
+    state.on_object_event(GATEWAY, Event::Init);
+    state.on_object_event(GATEWAY, Event::InitApply(decode(gateway("m", "early"))));
+    list(&mut state, &Mesh::DESCRIPTOR, Vec::new());
+    assert_eq!(flush(&mut state), ["put MeshGateway m/early"]);
+    state.on_object_event(GATEWAY, Event::InitApply(decode(gateway("m", "late"))));
+    state.on_object_event(GATEWAY, Event::InitDone);
+    let expected = ["put MeshGateway m/late", "delete MeshGateway m/orphan"];
+    assert_eq!(flush(&mut state), expected);
+}
 
-    // An unavailable control plane recovers for all objects together, so the backoff limit is
-    // lower.
-    let unavailable = ControlPlaneError::from(ClientError::Unreachable(Vec::new()));
-    state.schedule_retry(&[id], &unavailable);
-    assert_eq!(next_write_delay(&state), Some(MAX_UNAVAILABLE_BACKOFF));
+#[test]
+fn object_that_moves_to_another_mesh_releases_only_its_own_resource() {
+    let mut state = new_state();
+    list(&mut state, GATEWAY, vec![gateway("a", "edge")]);
+    flush(&mut state);
+    state.upsert(GATEWAY, gateway("b", "edge"));
+    state.upsert(GATEWAY, gateway("c", "edge"));
+    let expected = ["put MeshGateway c/edge", "delete MeshGateway a/edge"];
+    assert_eq!(flush(&mut state), expected);
+}
+
+#[test]
+fn object_with_invalid_metadata_is_written_and_keeps_its_resource() {
+    let mut state = new_state();
+    let invalid = |name: &str| json!({ "metadata": { "name": name }, "mesh": [] });
+    list(&mut state, GATEWAY, vec![gateway("m", "old")]);
+    flush(&mut state);
+    list(&mut state, GATEWAY, vec![invalid("old"), invalid("new")]);
+    let expected = ["put MeshGateway /new", "put MeshGateway m/old"];
+    assert_eq!(flush(&mut state), expected);
+}
+
+#[test]
+fn object_in_system_namespace_wins_name_collision() {
+    let (mut state, kind) = (new_state(), &Dataplane::DESCRIPTOR);
+    let object = |namespace: &str, name: &str| json!({ "metadata": { "name": name, "namespace": namespace }, "mesh": "m", "spec": {} });
+    let rejected = |state: &mut SyncState| -> Vec<_> {
+        let results = state.take_results().into_iter();
+        results
+            .map(|result| (result.name, result.rejection.is_some()))
+            .collect()
+    };
+    let (tenant, system) = (object("shop", "a"), object("torii-system", "a.shop"));
+    list(&mut state, kind, vec![tenant.clone(), system]);
+    assert_eq!(flush(&mut state), ["put Dataplane m/a.shop"]);
+    let expected = [("a".to_owned(), true), ("a.shop".to_owned(), false)];
+    assert_eq!(rejected(&mut state), expected);
+    list(&mut state, kind, vec![tenant]);
+    assert_eq!(flush(&mut state), ["put Dataplane m/a.shop"]);
+    assert_eq!(rejected(&mut state), [("a".to_owned(), false)]);
+}
+
+#[test]
+fn results_report_each_distinct_rejection_once_and_keep_unchanged_revision() {
+    let mut state = new_state();
+    state.upsert(GATEWAY, gateway("m", "edge"));
+    let key = ResourceKey::new("MeshGateway", "m", "edge");
+    for (status, expected) in [(404, 1), (404, 0), (400, 1)] {
+        let problem = ProblemDetails {
+            status,
+            ..ProblemDetails::default()
+        };
+        state.on_result(&key, Err(problem));
+        assert_eq!(state.take_results().len(), expected);
+    }
+    for (revision, outcome, expected) in [
+        (5, Outcome::Created, 5),
+        (7, Outcome::Unchanged, 5),
+        (9, Outcome::Updated, 9),
+        // The store was restored.
+        (3, Outcome::Unchanged, 3),
+    ] {
+        state.on_result(&key, Ok(WriteReceipt { revision, outcome }));
+        let entry = state.objects.definition(&key).unwrap();
+        assert_eq!((entry.revision, &entry.rejection), (Some(expected), &None));
+    }
+}
+
+#[test]
+fn ingress_is_not_rewritten_for_fields_that_its_zone_writes() {
+    let mut state = new_state();
+    let networking = |port: u32| json!({ "address": "10.0.0.1", "port": port });
+    let object = json!({ "metadata": { "name": "in" }, "spec": { "networking": networking(1) } });
+    list(&mut state, &ZoneIngress::DESCRIPTOR, vec![object]);
+    assert_eq!(flush(&mut state), ["put ZoneIngress in"]);
+    for (revision, port, writes) in [(6, 1, 0), (0, 1, 0), (7, 2, 1), (0, 2, 1)] {
+        let stored = json!({
+            "type": "ZoneIngress", "name": "in", "labels": { CLUSTER_LABEL: "c-1" }, "networking": networking(port),
+            "availableServices": [{ "tags": { "kuma.io/service": "a" }, "instances": 1, "mesh": "default" }],
+        });
+        observe(&mut state, revision, &[stored]);
+        assert_eq!(flush(&mut state).len(), writes, "{revision} {port}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,7 +210,7 @@ async fn proxy_changes_delay_status_updates_of_served_objects() {
     tokio::time::advance(REFRESH_ALL_DELAY / 2).await;
     assert_eq!(queued(&mut state), ["a", "b"]);
     assert_eq!(queued(&mut state), [""; 0]);
-    for entry in state.entries.values_mut() {
+    for entry in state.objects.entries.values_mut() {
         entry.written_at = Some(Instant::now());
     }
     state.on_status_change();
@@ -156,66 +231,67 @@ fn pod_owned_dataplanes_are_ignored() {
         json!({ "metadata": meta, "mesh": "default", "spec": {} })
     };
     state.on_object_event(kind, Event::Apply(decode(dataplane("Machine"))));
-    assert_eq!(state.entries.len(), 1);
+    assert_eq!(state.objects.entries.len(), 1);
     state.on_object_event(kind, Event::Apply(decode(dataplane("Pod"))));
-    assert!(state.entries.is_empty());
+    assert!(state.objects.entries.is_empty());
     list(&mut state, kind, vec![dataplane("Pod")]);
-    assert!(state.entries.is_empty());
+    assert!(state.objects.entries.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_object_with_unconfirmed_write_is_deleted_only_if_labeled() {
+    for (cluster, expected) in [("c-1", &["delete MeshGateway m/edge"][..]), ("c-2", &[])] {
+        let mut state = new_state();
+        list(&mut state, GATEWAY, vec![gateway("m", "edge")]);
+        list(&mut state, GATEWAY, Vec::new());
+        assert_eq!(flush(&mut state), NOTHING);
+        // The control plane may have stored the object and crashed before responding.
+        observe(
+            &mut state,
+            6,
+            &[resource("MeshGateway", "m", "edge", cluster)],
+        );
+        tokio::time::advance(std::time::Duration::from_secs(1)).await;
+        assert_eq!(flush(&mut state), expected);
+    }
 }
 
 #[test]
-fn deleted_object_with_unconfirmed_write_triggers_gc() {
+fn deleted_object_that_was_stored_is_deleted_even_if_label_was_removed() {
     let mut state = new_state();
-    let kind = &MeshGateway::DESCRIPTOR;
-    let object = json!({ "metadata": { "name": "edge" }, "mesh": "default", "spec": {} });
-    state.on_object_event(kind, Event::Apply(decode(object.clone())));
-    // The control plane may have stored the object and crashed before responding.
-    state.on_object_event(kind, Event::Delete(decode(object.clone())));
-    assert!(
-        state.pending_deletes.is_empty(),
-        "another owner's resource with the same name must not be deleted"
-    );
-    assert!(
-        state.gc_pending.contains_key(kind.name),
-        "an orphan scan should be scheduled"
-    );
-
-    state.gc_pending.clear();
-    state.on_object_event(kind, Event::Apply(decode(object.clone())));
-    state
-        .entries
-        .values_mut()
-        .for_each(|entry| entry.stored = true);
-    state.on_object_event(kind, Event::Delete(decode(object)));
-    assert_eq!(
-        (state.pending_deletes.len(), state.gc_pending.len()),
-        (1, 0)
-    );
+    list(&mut state, GATEWAY, vec![gateway("m", "edge")]);
+    flush(&mut state);
+    observe(&mut state, 6, &[resource("MeshGateway", "m", "edge", "")]);
+    state.on_object_event(GATEWAY, Event::Delete(decode(gateway("m", "edge"))));
+    assert_eq!(flush(&mut state), ["delete MeshGateway m/edge"]);
 }
 
 #[test]
 fn second_list_removes_missing_objects_and_keeps_undecodable_ones() {
-    let (mut state, kind) = (new_state(), &MeshGateway::DESCRIPTOR);
-    let object = |name: &str| json!({ "metadata": { "name": name }, "mesh": "default" });
+    let mut state = new_state();
+    let object = |name: &str| gateway("m", name);
     let undecodable = |name: &str| json!({ "metadata": { "name": name, "labels": 1 } });
     list(
         &mut state,
-        kind,
+        GATEWAY,
         vec![object("a"), object("b"), object("c")],
     );
+    flush(&mut state);
     let objects = vec![object("a"), undecodable("b"), undecodable("d")];
-    list(&mut state, kind, objects);
-    let names: Vec<_> = state.entries.keys().map(|id| id.2.as_str()).collect();
-    assert_eq!(names, ["a", "b"]);
-    let key = ResourceKey::new(kind.name, "default", "d");
-    assert!(state.is_undecodable(kind, &key), "it is not an orphan");
-    list(&mut state, kind, Vec::new());
-    assert!(state.entries.is_empty() && !state.is_undecodable(kind, &key));
+    list(&mut state, GATEWAY, objects);
+    assert_eq!(flush(&mut state), ["delete MeshGateway m/c"]);
+    let stored = ["a", "b", "d"].map(|name| resource("MeshGateway", "m", name, "c-1"));
+    observe(&mut state, 0, &stored);
+    let expected = ["put MeshGateway m/a", "put MeshGateway m/b"];
+    assert_eq!(flush(&mut state), expected, "d is not an orphan");
+    list(&mut state, GATEWAY, Vec::new());
+    let expected = ["d", "b", "a"].map(|name| format!("delete MeshGateway m/{name}"));
+    assert_eq!(flush(&mut state), expected);
 }
 
 #[tokio::test]
 async fn tls_secret_is_synced_only_if_labeled_or_referenced() {
-    let kind = &torii_resource::kinds::Secret::DESCRIPTOR;
+    let kind = &Secret::DESCRIPTOR;
     let secret = |name: &str, type_: &str, labels: Value, certificate: &str| {
         let metadata = json!({ "name": name, "namespace": "torii-system", "labels": labels });
         json!({ "metadata": metadata, "type": type_, "data": { "tls.key": "aw==", "tls.crt": certificate } })
@@ -223,7 +299,11 @@ async fn tls_secret_is_synced_only_if_labeled_or_referenced() {
     let tls = |name, certificate| secret(name, "kubernetes.io/tls", json!({}), certificate);
     let labeled = |name, type_| secret(name, type_, json!({ "kuma.io/mesh": "m" }), "Yw==");
     let synced = |state: &SyncState| -> Vec<String> {
-        let secrets = state.entries.values().filter(|entry| entry.is_secret());
+        let secrets = state
+            .objects
+            .entries
+            .values()
+            .filter(|entry| entry.is_secret());
         let describe = |entry: &Entry| {
             let value = entry.converted.document["data"]["value"].as_str().unwrap();
             format!("{} {value}", entry.key.as_ref().unwrap())
@@ -240,10 +320,12 @@ async fn tls_secret_is_synced_only_if_labeled_or_referenced() {
     list(&mut state, kind, objects);
     // The value is `k\nc`.
     assert_eq!(synced(&state), ["Secret m/labeled awpj"]);
-    let shop = ResourceKey::new("Secret", "default", "shop");
-    assert!(
-        state.is_unsynced_tls_secret(&shop),
-        "the resource is not an orphan"
+    let stored = ["shop", "unrelated"].map(|name| resource("Secret", "default", name, "c-1"));
+    observe(&mut state, 0, &stored);
+    assert_eq!(
+        flush(&mut state),
+        ["put Secret m/labeled"],
+        "they are not orphans"
     );
 
     let certificates = json!([{ "secret": "shop" }, { "secret": "later" }]);
@@ -261,5 +343,7 @@ async fn tls_secret_is_synced_only_if_labeled_or_referenced() {
         synced(&state),
         ["Secret default/later awpj", "Secret default/shop awpk"]
     );
-    assert!(!state.tls_secrets.contains("unrelated"));
+    let requests = flush(&mut state);
+    let deleted = ["delete Secret m/labeled", "delete Secret default/unrelated"];
+    assert_eq!(requests[3..], deleted);
 }
