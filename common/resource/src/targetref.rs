@@ -5,7 +5,6 @@
 //! [`MatchedPolicies`] of a proxy or listener, which merge into the configuration for one
 //! [`Destination`], one inbound or the whole proxy.
 
-pub(crate) mod checker;
 mod destination;
 mod matched;
 mod merge;

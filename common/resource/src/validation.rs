@@ -1,6 +1,7 @@
 //! Field validators shared by several kinds (resources §3.2). Messages that clients match on are
 //! identical to Kuma's.
 
+pub(crate) mod checker;
 mod host;
 mod scalar;
 mod tags;

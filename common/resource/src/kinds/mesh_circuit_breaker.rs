@@ -5,10 +5,10 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::checker::{
+use crate::targetref::{TargetItem, TargetKind, TargetRef, TargetRefKind};
+use crate::validation::checker::{
     CLUSTER_TARGETS, FieldChecker, MUST_BE_DEFINED, MUST_BE_POSITIVE, check_spec,
 };
-use crate::targetref::{TargetItem, TargetKind, TargetRef, TargetRefKind};
 use crate::violation::Violations;
 
 /// The MeshCircuitBreaker kind.

@@ -5,11 +5,11 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::checker::{
-    CLUSTER_TARGETS, FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec,
-};
 use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
 use crate::validation::check_envoy_header;
+use crate::validation::checker::{
+    CLUSTER_TARGETS, FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec,
+};
 use crate::violation::Violations;
 
 /// Maximum number of headers in `set` and in `add`, from Kuma's schema.

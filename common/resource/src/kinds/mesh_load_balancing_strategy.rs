@@ -8,8 +8,8 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::checker::check_spec;
 use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
+use crate::validation::checker::check_spec;
 use crate::violation::Violations;
 
 /// The MeshLoadBalancingStrategy kind.

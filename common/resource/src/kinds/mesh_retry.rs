@@ -8,10 +8,10 @@ use crate::json_kind::{GoDuration, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
 use crate::re2;
 use crate::tags::Tags;
-use crate::targetref::checker::{
+use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
+use crate::validation::checker::{
     FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec, route_targets,
 };
-use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
 use crate::violation::Violations;
 
 const MUST_BE_DEFINED_AND_POSITIVE: &str = "must be defined and greater than zero";

@@ -5,8 +5,8 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::checker::{FieldChecker, check_spec, route_targets};
 use crate::targetref::{RuleItem, TargetItem, TargetKind, TargetRef, TargetRefKind};
+use crate::validation::checker::{FieldChecker, check_spec, route_targets};
 use crate::violation::Violations;
 
 /// The MeshTimeout kind.

@@ -6,10 +6,10 @@ use super::{
     MeshLoadBalancingStrategyConf as Conf,
 };
 use crate::json_kind::IntOrString;
-use crate::targetref::checker::{
+use crate::targetref::{TargetItem, TargetKind};
+use crate::validation::checker::{
     FieldChecker, MUST_BE_A_NUMBER, MUST_BE_DEFINED, MUST_BE_POSITIVE, MUST_NOT_BE_EMPTY,
 };
-use crate::targetref::{TargetItem, TargetKind};
 
 /// The largest sizes in Kuma's schema.
 const MAX_RING_SIZE: i64 = 8_000_000;

@@ -2,9 +2,9 @@
 
 use std::fmt::Display;
 
-use super::validate::{self, TargetRules};
-use super::{TargetItem, TargetKind, TargetRef};
 use crate::json_kind::{GoDuration, IntOrString};
+use crate::targetref::validate::{self, TargetRules};
+use crate::targetref::{TargetItem, TargetKind, TargetRef};
 use crate::violation::Violations;
 
 pub(crate) const MUST_BE_DEFINED: &str = "must be defined";
@@ -188,7 +188,7 @@ impl FieldChecker<'_> {
     }
 
     /// Checks the conditions of an entry of `rules`.
-    pub(crate) fn inbound_match(&mut self, conditions: &super::InboundMatch) {
+    pub(crate) fn inbound_match(&mut self, conditions: &crate::targetref::InboundMatch) {
         validate::inbound_match(&self.path, conditions, self.violations);
     }
 
